@@ -125,12 +125,8 @@ fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
                 .with("No active controller is available to serve the metadata log")
         };
         let failure = seen.cluster.source.log_read_failure.unwrap_or_else(silence);
-        return Err(failure
-            .kind
-            .with(format!(
-                "Listing the ACLs through a broker requires DESCRIBE on the cluster. {failure}"
-            ))
-            .into());
+        let need = "Listing the ACLs through a broker requires DESCRIBE on the cluster";
+        return Err(failure.kind.with(format!("{need}. {failure}")).into());
     }
     if seen.position().is_none() {
         report::note(
@@ -169,10 +165,12 @@ pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
     } else {
         text(args, &answer)
     };
-    let code = answer
-        .allowed
-        .map_or(3, |is_allowed| if is_allowed { 0 } else { 2 });
-    Ok(report::print_found(ExitCode::from(code), text.as_bytes()))
+    let code = match answer.allowed {
+        Some(true) => 0,
+        Some(false) => 2,
+        None => 3,
+    };
+    Ok(report::print_found(code, text))
 }
 
 fn text(args: &AccessArgs, answer: &access::Answer) -> String {
@@ -188,23 +186,19 @@ fn text(args: &AccessArgs, answer: &access::Answer) -> String {
         .iter()
         .chain(&more)
         .chain(&answer.assumptions);
+
+    // A list of principals is neither a yes nor a no, so it gets no colour.
     let severity = match answer.allowed {
+        _ if args.principal.is_none() => Severity::Advice,
         Some(true) => Severity::Healthy,
         Some(false) => Severity::Critical,
         None => Severity::Unknown,
     };
-    let (word, rest) = answer
-        .reason
-        .split_once(' ')
-        .unwrap_or((&answer.reason, ""));
+    let reason = &answer.reason;
+    let (word, rest) = reason.split_once(' ').unwrap_or((reason, ""));
+
     let mut out = Text::for_stdout();
-    out.titled(
-        args.principal
-            .as_ref()
-            .map_or(Severity::Advice, |_| severity),
-        word,
-        rest,
-    );
+    out.titled(severity, word, rest);
     lines.for_each(|line| out.prose(2, line));
     out.out
 }

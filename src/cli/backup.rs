@@ -18,11 +18,9 @@ use serde_json::json;
 
 use super::addresses::FetchArgs;
 use super::past::{self, Past};
-use super::progress::phase;
 use super::remote::Remote;
 use super::streams::STDOUT;
-use super::verified;
-use super::{path, report};
+use super::{path, report, verified};
 use crate::observer::source::origin::Origin;
 
 /// The node id in a backup. No controller has it, so an unpacked backup cannot start as a voter
@@ -153,7 +151,7 @@ fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, P
 
 /// Writes the backup to `file`. Returns the cluster id and the metadata in the file.
 fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Result<(String, Past)> {
-    let past = origin.load(None, &mut phase("Reading"))?;
+    let past = past::load(origin, None)?;
     past.notes.iter().for_each(|note| report::note(note));
     if past.lacks_records {
         bail!(
@@ -171,18 +169,13 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Resu
         },
         time: at.time,
         quorum: &verified::quorum(origin, &past)?,
-        emit_records: &|sink| {
-            drop(
-                past.image
-                    .emit(&mut verified::with_progress(&past, sink, phase)),
-            )
-        },
+        emit_records: &|sink| drop(past.image.emit(&mut verified::with_progress(&past, sink))),
     };
     let cluster_id = verified::cluster_id(past.cluster.as_deref(), cluster_id)?;
     let identity = MetaProperties::new(cluster_id.clone(), NODE_ID, random_id());
 
     let dir = archive::temporary_dir()?;
     content.write(dir.path(), &identity)?;
-    archive::pack(dir.path(), file, |dir| verified::check(dir, phase))?;
+    archive::pack(dir.path(), file, verified::check)?;
     Ok((cluster_id, past))
 }

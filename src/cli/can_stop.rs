@@ -117,32 +117,25 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
     let source = &facts.source;
     let denied = || denial(facts).map(|found| format!("{} {}", found.text, found.advice));
     let of_quorum = lacks_leader(facts).then(|| {
-        let texts = findings_of_quorum(facts)
-            .into_iter()
-            .map(|found| found.text);
-        Vec::from_iter(
-            texts.chain(["Only the active controller serves the metadata log.".to_owned()]),
-        )
+        let findings = findings_of_quorum(facts).into_iter();
+        let mut lines = Vec::from_iter(findings.map(|found| found.text));
+        lines.push("Only the active controller serves the metadata log.".to_owned());
+        lines
     });
 
     match &source.kind {
         SourceKind::Log | SourceKind::Files { .. } => Some(unknown(true, vec![denied()?])),
         SourceKind::Brokers(view) => {
             let lack = view.why_outdated()?;
-            let lines = if view.is_quorum_hidden() {
-                None
-            } else {
-                of_quorum
+            let lines = match of_quorum {
+                Some(lines) if !view.is_quorum_hidden() => lines,
+                _ => vec![lack.text, lack.advice.to_owned()],
             };
-            let of_view = || vec![lack.text, lack.advice.to_owned()];
-            Some(unknown(lack.is_permanent, lines.unwrap_or_else(of_view)))
+            Some(unknown(lack.is_permanent, lines))
         }
         SourceKind::Nothing => {
-            let found = source
-                .log_read_failure
-                .as_ref()
-                .and_then(finding_for_read_failure)
-                .into_iter();
+            let failure = source.log_read_failure.as_ref();
+            let found = failure.and_then(finding_for_read_failure).into_iter();
             let lines = found
                 .flat_map(|found| [found.text, found.advice])
                 .chain(denied());
@@ -163,11 +156,8 @@ fn watch(
         return Ok(seen);
     }
     let answer = seen.can_stop(question)?;
-    let lacks = |is_known| {
-        !seen
-            .cluster
-            .all_active_brokers_satisfy(seen.image(), is_known)
-    };
+    let facts = &seen.cluster;
+    let lacks = |is_known| !facts.all_active_brokers_satisfy(seen.image(), is_known);
     let extent = Extent {
         new_stalls: answer.reply == Reply::Yes,
         log_ends: answer.waits_for_nodes() && lacks(BrokerFacts::is_replication_measured),
@@ -186,10 +176,8 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
         lists_all: args.all,
     };
     if args.wait.is_some() && collector.remote.awaits_broker() {
-        let lines = collector
-            .remote
-            .broker_failure()
-            .map(|why| format!("{why}."));
+        let failure = collector.remote.broker_failure();
+        let lines = failure.map(|why| format!("{why}."));
         collector.remote.forget_broker_failure();
         return Ok(Answer::unknown(Vec::from_iter(lines)));
     }
@@ -261,7 +249,7 @@ fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Res
         out.out.into()
     };
     let code = [0, 2, 3][answer.reply as usize];
-    Ok(report::print_found(ExitCode::from(code), &text))
+    Ok(report::print_found(code, text))
 }
 
 fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Result<ExitCode> {
@@ -280,15 +268,12 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
     let text = if args.json {
         format!("{}\n", json!({"waves": waves}))
     } else {
-        waves
-            .iter()
-            .map(|wave| list(wave).replace(' ', "") + "\n")
-            .collect()
+        String::from_iter(waves.iter().map(|wave| list(wave).replace(' ', "") + "\n"))
     };
 
     report::note(
         "each line lists nodes that can restart together; before each wave, run `kraftd can-stop \
          --wait --node IDS`",
     );
-    Ok(report::print_found(ExitCode::SUCCESS, text.as_bytes()))
+    Ok(report::print_found(0, text))
 }

@@ -12,9 +12,9 @@ use super::configuration;
 use crate::observer::http::RuleFile;
 
 /// The exit code if there are no errors, and no warnings with `--strict`.
-pub const FINE: u8 = 0;
+pub(super) const FINE: u8 = 0;
 /// The exit code if kraftd would not start with the file, or there are warnings with `--strict`.
-pub const FOUND: u8 = 2;
+const FOUND: u8 = 2;
 
 /// Checks the file at `path` with `overrides`, like a start, and prints the findings, errors first,
 /// and a summary. Returns the exit code.
@@ -22,7 +22,7 @@ pub const FOUND: u8 = 2;
 /// # Errors
 ///
 /// If writing to `out` fails.
-pub fn check_config(
+pub(super) fn check_config(
     path: &Path,
     overrides: &[String],
     strict: bool,
@@ -43,11 +43,9 @@ pub fn check_config(
     }
 
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    if as_json {
-        print_json(path, &findings, starts, out)?;
-    } else {
-        print_text(path, &findings, starts, out)?;
-    }
+    let print = if as_json { print_json } else { print_text };
+    print(path, &findings, starts, out)?;
+
     let fails = !starts || (strict && count_warnings(&findings) > 0);
     Ok(if fails { FOUND } else { FINE })
 }
@@ -92,14 +90,10 @@ fn print_text(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     for finding in findings {
-        let sentence = finding.to_string();
-        writeln!(
-            out,
-            "{:<11} {}",
-            label(finding.severity),
-            OneLine(&sentence)
-        )?;
+        let label = label(finding.severity);
+        writeln!(out, "{label:<11} {}", OneLine(&finding.to_string()))?;
     }
+
     let refusals = findings.iter().filter(|finding| finding.refuses()).count();
     let warnings = count_warnings(findings);
     let result = if starts { "starts" } else { "does not start" };

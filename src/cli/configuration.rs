@@ -8,19 +8,11 @@ use kraftd_shell::config::{self, Finding, Loaded, Override, Purpose, Reviewed};
 use super::migration;
 use crate::runtime::{self, Logins};
 
-/// Reads the file at `path`, applies the arguments of `--override` and runs all checks.
+/// Reads the file at `path`, applies `overrides` and runs all checks.
 ///
 /// # Errors
 /// All findings, including warnings, if one of them prevents the start.
-pub(super) fn load(path: &Path, overrides: &[String]) -> Result<(Loaded, Logins), Vec<Finding>> {
-    load_with(path, &Override::of_arguments(overrides))
-}
-
-/// Like [`load`], but with overrides of any origin.
-pub(super) fn load_with(
-    path: &Path,
-    overrides: &[Override],
-) -> Result<(Loaded, Logins), Vec<Finding>> {
+pub(super) fn load(path: &Path, overrides: &[Override]) -> Result<(Loaded, Logins), Vec<Finding>> {
     let (reviewed, logins) = review(path, overrides);
     let loaded = reviewed.finish()?;
     let logins = logins.expect("credentials that cannot be loaded have a refusal");

@@ -43,7 +43,7 @@ pub(super) fn run(mut args: StartArgs) -> anyhow::Result<ExitCode> {
 
     // An invalid configuration must not format anything; the start reports its findings.
     let overrides = platform.overrides(&args);
-    if let Ok((loaded, _)) = configuration::load_with(&file, &overrides) {
+    if let Ok((loaded, _)) = configuration::load(&file, &overrides) {
         let as_argument = |Override { key, value, .. }: &Override| format!("{key}={value}");
         let arguments = Vec::from_iter(overrides.iter().map(as_argument));
         prepare(&loaded.config, &file, &arguments)?;
@@ -157,10 +157,9 @@ fn variables() -> BTreeMap<String, Variable> {
         .collect()
 }
 
-/// The properties in the environment.
-pub(super) fn settings() -> BTreeMap<String, String> {
-    let all = variables().into_iter();
-    all.map(|(key, variable)| (key, variable.value)).collect()
+/// The value that the environment gives to the property `key`.
+pub(super) fn property(key: &str) -> Option<String> {
+    Some(variables().remove(key)?.value)
 }
 
 /// The property that an environment variable sets; `None` if it sets none, or configures the JVM.

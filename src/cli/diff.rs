@@ -9,10 +9,8 @@ use kraftd_shell::storage::reader::Target;
 
 use super::addresses::FetchArgs;
 use super::past::{self, At, Past};
-use super::progress::phase;
 use super::remote::{Remote, files};
 use super::{path, report};
-use crate::observer::history::diff::Changes;
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::Start;
 use crate::observer::tree::iso_time;
@@ -75,14 +73,11 @@ pub(super) fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let second = &origins[origins.len() - 1];
 
     let before = load_first(first, args.from)?;
-    let after = second.load(args.to, &mut phase("Reading"))?;
+    let after = past::load(second, args.to)?;
     print_notes(&before, &after);
 
-    let changes = Changes {
-        before: (&before.image, before.provenance),
-        after: (&after.image, after.provenance),
-        show_secrets: args.show_secrets,
-    };
+    let mut changes = past::changes(&before, &after);
+    changes.show_secrets = args.show_secrets;
     let topic = args.topic.as_deref();
     let printed = if args.json {
         report::print(|out| changes.write_json_of(topic, out))
@@ -94,8 +89,7 @@ pub(super) fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
 
 /// The image at `from`; for a time before the history, the oldest one.
 fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
-    let load = |at| origin.load(at, &mut phase("Reading"));
-    let failure = match load(from) {
+    let failure = match past::load(origin, from) {
         Ok(past) => return Ok(past),
         Err(failure) => failure,
     };
@@ -110,7 +104,7 @@ fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
         iso_time(start.time),
         start.offset
     ));
-    load(Some(start.state()))
+    past::load(origin, Some(start.state()))
 }
 
 /// Prints the warnings of both images, each once.

@@ -143,17 +143,15 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         }
     }
     if report.omitted_findings > 0 {
-        writeln!(
-            out,
-            "      and {} more that are not listed",
-            report.omitted_findings
-        )?;
+        let omitted = report.omitted_findings;
+        writeln!(out, "      and {omitted} more that are not listed")?;
     }
+
     let log = &report.log;
-    let newest = report
-        .checkpoints
-        .last()
-        .map_or_else(String::new, |it| format!(", newest {}", it.id));
+    let newest = match report.checkpoints.last() {
+        Some(checkpoint) => format!(", newest {}", checkpoint.id),
+        None => String::new(),
+    };
     writeln!(
         out,
         "{}: log {} to {} ({}, {}), {}{newest}{}",

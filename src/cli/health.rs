@@ -10,11 +10,11 @@ use kraftd_common::FailureKind;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::OneLine;
 use kraftd_shell::client::peer::{Port, Service};
-use kraftd_shell::config::{self, HostPort, Scope};
+use kraftd_shell::config::{self, Scope};
 use kraftd_shell::net::http::HttpError;
 use kraftd_shell::net::{Tls, TlsFailure};
 
-use super::{container, observe, path, report};
+use super::{container, network, observe, path, report};
 use crate::observer::http::Probe;
 use crate::runtime::clock::Clock;
 
@@ -53,10 +53,7 @@ pub(super) fn run(args: &HealthArgs) -> anyhow::Result<ExitCode> {
         let reason = OneLine(body["reason"].as_str().unwrap_or_default());
         format!("not {check}: {reason}\n")
     };
-    Ok(report::print_found(
-        ExitCode::from(u8::from(!has_passed)),
-        line.as_bytes(),
-    ))
+    Ok(report::print_found(u8::from(!has_passed), line))
 }
 
 fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> {
@@ -66,7 +63,7 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
             anyhow!(lines.join("\n"))
         })?;
 
-    let variable = container::settings().remove(HTTP_LISTENER);
+    let variable = container::property(HTTP_LISTENER);
     let (source, listener) = match (&args.http, &variable) {
         (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),
         (http, _) => ("--http", http.as_deref().unwrap_or(observe::HTTP_DEFAULT)),
@@ -84,7 +81,10 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
     // A port that has been silent for so long would only delay the error further.
     let is_silent = Duration::from_millis(clock.now().instant.0) > EXAMINE_TIMEOUT;
     let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
-    let port = (!is_silent).then(|| examine(&address, tls.flatten().as_ref()));
+    let tls = tls.flatten();
+    let examine = || network::block_on(Port::examine(&address, tls.as_ref(), EXAMINE_TIMEOUT)).ok();
+    let port = (!is_silent).then(examine);
+
     let message = match port.flatten().and_then(|port| mismatch(&port, is_https)) {
         Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
         None => format!("{error:#}; {}", fix_for(&error)),
@@ -108,15 +108,6 @@ fn fix_for(error: &anyhow::Error) -> String {
             format!("check that the node is running, and that this address is its {HTTP_LISTENER}")
         }
     }
-}
-
-fn examine(address: &HostPort, tls: Option<&Tls>) -> Option<Port> {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = builder.enable_all().build().ok()?;
-    let port = runtime.block_on(Port::examine(address, tls, EXAMINE_TIMEOUT));
-    // A name lookup may still hang.
-    runtime.shutdown_background();
-    port
 }
 
 /// What kind of port has responded, if that explains the failure, and the right address.

@@ -10,9 +10,9 @@ use clap::builder::PossibleValuesParser;
 use kraftd_core::image::Image;
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{HostPort, SecurityProtocol, Timestamp, quote};
-
 use kraftd_diagnosis::facts::source::describe_log_end;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
+use kraftd_shell::net::wall_clock;
 
 use super::addresses::SourceArgs;
 use super::past::{self, At, Past};
@@ -82,7 +82,7 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
             broker: args.broker,
             kinds: args.kinds.clone(),
         },
-        now: Timestamp(jiff::Timestamp::now().as_millisecond()),
+        now: wall_clock(),
     };
 
     let mut outcome = None;
@@ -147,10 +147,7 @@ fn plaintext_addresses(image: &Image) -> Vec<HostPort> {
     let endpoints = brokers.flat_map(|broker| &broker.endpoints);
     endpoints
         .filter(|endpoint| endpoint.security_protocol == SecurityProtocol::Plaintext.id())
-        .map(|endpoint| HostPort {
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-        })
+        .map(network::address_of)
         .take(ADDRESSES_MAX)
         .collect()
 }
@@ -285,10 +282,7 @@ impl Report<'_> {
             writeln!(out, "# No listed change can be undone.")?;
         }
         if self.args.source.path().is_some() {
-            let end = describe_log_end(
-                history.end.provenance.applied(),
-                kraftd_shell::net::wall_clock(),
-            );
+            let end = describe_log_end(history.end.provenance.applied(), wall_clock());
             writeln!(out, "# {end}; later changes are unknown.")?;
         }
 
@@ -300,13 +294,14 @@ impl Report<'_> {
             }
             previous = Some(step.event);
 
-            step.notes
-                .iter()
-                .try_for_each(|it| writeln!(out, "# {it}"))?;
-            step.commands()
-                .iter()
-                .try_for_each(|it| writeln!(out, "{it}"))?;
+            for note in &step.notes {
+                writeln!(out, "# {note}")?;
+            }
+            for command in step.commands() {
+                writeln!(out, "{command}")?;
+            }
         }
+
         writeln!(out, "\n# {}", self.start(&history))?;
         Ok(Ok(history))
     }

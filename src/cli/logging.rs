@@ -57,9 +57,7 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
     let lines = match format.as_deref() {
         None | Some("text") => lines.event_format(KafkaLike).boxed(),
         Some("json") => lines.json().event_format(JsonLine).boxed(),
-        Some(other) => {
-            bail!("invalid log format {other}: use text or json");
-        }
+        Some(other) => bail!("invalid log format {other}: use text or json"),
     };
 
     let no_thread = "cannot start the log thread";
@@ -118,25 +116,23 @@ impl MakeWriter<'_> for Thresholds {
 
 /// The levels from the command line or, without them, from the environment.
 fn loggers(level: Option<&str>, environment: Option<&str>) -> anyhow::Result<Loggers> {
-    let (level, text) = match (level, environment) {
-        (Some(level), _) => {
-            return match level.parse::<LevelFilter>() {
-                Ok(level) => Ok(Loggers::new(from_filter(level), [])),
-                Err(_) => {
-                    bail!("invalid --log-level {level}: use off, error, warn, info, debug or trace")
-                }
-            };
-        }
-        (None, Some(text)) => (Level::Error, text),
-        (None, None) => return Ok(Loggers::default()),
+    if let Some(level) = level {
+        let Ok(filter) = level.parse::<LevelFilter>() else {
+            bail!("invalid --log-level {level}: use off, error, warn, info, debug or trace")
+        };
+        return Ok(Loggers::new(from_filter(filter), []));
+    }
+    let Some(text) = environment else {
+        return Ok(Loggers::default());
     };
+
     let directives: Vec<&str> = text
         .split(',')
         .map(str::trim)
         .filter(|directive| !directive.is_empty())
         .collect();
     if directives.is_empty() {
-        return Ok(Loggers::new(level, []));
+        return Ok(Loggers::new(Level::Error, []));
     }
     if directives.iter().any(|directive| directive.contains('[')) {
         bail!(
@@ -274,10 +270,8 @@ fn write_time(writer: &mut Writer<'_>) -> fmt::Result {
     LAST.with_borrow_mut(|(second, text)| {
         if *second != now.as_second() {
             let local = now.to_zoned(TimeZone::system());
-            (*second, *text) = (
-                now.as_second(),
-                local.strftime("%Y-%m-%d %H:%M:%S").to_string(),
-            );
+            *second = now.as_second();
+            *text = local.strftime("%Y-%m-%d %H:%M:%S").to_string();
         }
         write!(writer, "[{text},{:03}]", now.subsec_millisecond())
     })

@@ -9,7 +9,7 @@ mod access;
 mod addresses;
 mod backup;
 mod can_stop;
-pub mod check_config;
+mod check_config;
 mod collect;
 mod configuration;
 mod container;
@@ -45,7 +45,6 @@ mod report;
 mod start;
 mod state;
 mod status;
-mod status_changes;
 mod status_text;
 mod storage_tool;
 mod streams;
@@ -65,6 +64,7 @@ use kraftd_shell::config::jvm;
 use kraftd_shell::config::providers::kubernetes;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
+use self::check_config::check_config;
 use self::report::StorageToolError;
 use self::start::Platform;
 use self::usage::{StartArgs, key_and_value, usage};
@@ -286,32 +286,33 @@ fn dispatch(chosen: Command) -> anyhow::Result<ExitCode> {
 }
 
 fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
-    let CheckArgs {
-        file,
-        overrides,
-        strict,
-        json,
-    } = args;
     let mut text = Vec::new();
-    let code = check_config::check_config(file, overrides, *strict, *json, &mut text)
-        .context("the findings cannot be printed")?;
-    Ok(print_findings(code, &text, *json))
+    let code = check_config(
+        &args.file,
+        &args.overrides,
+        args.strict,
+        args.json,
+        &mut text,
+    )
+    .context("the findings cannot be printed")?;
+    Ok(print_findings(code, &text, args.json))
 }
 
 fn verify(args: &FsckArgs) -> anyhow::Result<ExitCode> {
-    let mut bar = progress::Progress::new("Checking");
-    let mut progress = |total, done| bar.at(total, done);
+    let mut progress = progress::phase("Checking");
     let mut text = Vec::new();
     let code = fsck::fsck(&args.dir, args.json, &mut progress, &mut text)?;
-    drop(bar);
+
+    // The progress bar must be gone before the findings appear.
+    drop(progress);
     Ok(print_findings(code, &text, args.json))
 }
 
 fn print_findings(code: u8, text: &[u8], is_json: bool) -> ExitCode {
     if is_json {
-        return report::print_found(code.into(), text);
+        return report::print_found(code, text);
     }
-    report::print_text(code.into(), &String::from_utf8_lossy(text))
+    report::print_text(code, &String::from_utf8_lossy(text))
 }
 
 #[cfg(test)]

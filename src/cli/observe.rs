@@ -84,15 +84,11 @@ pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
     let remote = &Remote::new(&args.fetch);
     let is_awaited = remote.awaits_broker();
 
-    let min_isr = args
-        .min_isr
-        .map(|value| format!("min.insync.replicas={value}"));
-    let overrides = Vec::from_iter(
-        min_isr
-            .into_iter()
-            .chain(args.ignore.line())
-            .chain(args.overrides.iter().cloned()),
-    );
+    let mut overrides = Vec::new();
+    overrides.extend(args.min_isr.map(|n| format!("min.insync.replicas={n}")));
+    overrides.extend(args.ignore.line());
+    overrides.extend_from_slice(&args.overrides);
+
     let client_with = |is_offline| {
         remote.client_with(ClientOptions {
             file: args.file.as_deref(),

@@ -2,10 +2,29 @@
 
 use std::process::ExitCode;
 
+use kraftd_common::Failure;
+
+use super::progress::phase;
+use crate::observer::history::diff::Changes;
+use crate::observer::source::origin::Origin;
 pub(super) use crate::observer::source::past::{At, Past, parse_at, parse_until};
 
 /// The exit code of a command that has written the readable part of its source.
 const PARTIAL_COPY: u8 = 2;
+
+/// Loads the image at `at`, by default the newest one, and shows the progress.
+pub(super) fn load(origin: &Origin, at: Option<At>) -> Result<Past, Failure> {
+    origin.load(at, &mut phase("Reading"))
+}
+
+/// The differences between two images, with secrets hidden.
+pub(super) const fn changes<'a>(before: &'a Past, after: &'a Past) -> Changes<'a> {
+    Changes {
+        before: (&before.image, before.provenance),
+        after: (&after.image, after.provenance),
+        show_secrets: false,
+    }
+}
 
 /// The exit code of a command that has written a copy of `copied`, and has printed its report.
 pub(super) fn exit_code_of_copy(printed: ExitCode, copied: &Past) -> ExitCode {

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args};
-use kraftd_core::image::FoundPartition;
 use kraftd_core::types::format::{bytes, count, number};
 use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::plan::{DiskSpace, Goal, Plan, Reassignment, Request};
@@ -82,10 +81,10 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     let Some(view) = source.broker_view() else {
         return Ok(Vec::from_iter(seen.staleness()));
     };
-    source
-        .log_read_failure
-        .iter()
-        .for_each(|why| report::note(&why.text));
+
+    if let Some(failure) = &source.log_read_failure {
+        report::note(&failure.text);
+    }
     // An error about a topic or a broker needs this explanation, too.
     report::note(&view.describe_origin(seen.image()));
     let mut warnings = view.missing_fact_warnings();
@@ -136,11 +135,8 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
     let quorum = &seen.cluster.quorum;
     let warnings = warnings(&seen)?;
 
-    let selects = |name: &str| {
-        args.topic
-            .as_ref()
-            .is_none_or(|pattern| pattern.is_match(name))
-    };
+    let pattern = args.topic.as_ref();
+    let selects = |name: &str| pattern.is_none_or(|pattern| pattern.is_match(name));
     if args.topic.is_some() && !image.topics_unordered().any(|topic| selects(topic.name())) {
         bail!("no topic matches --topic; for a prefix, write 'NAME.*'");
     }
@@ -172,11 +168,8 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
 
     let connection = collector.remote.connection();
     let bootstrap = Bootstrap::Address(Some(image), &connection);
-    publish(
-        args,
-        &plan,
-        &summary(args, &plan, space.is_known(), bootstrap),
-    )
+    let summary = summary(args, &plan, space.is_known(), bootstrap);
+    publish(args, &plan, &summary)
 }
 
 /// Writes the files and prints the plan. The files come first: a plan without its rollback must not
@@ -192,12 +185,9 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<Ex
     if let Some(dir) = &args.batches {
         let save_batches = |draft: &Path| {
             for (number, batch) in (1..).zip(plan.reassignments.chunks(BATCH)) {
-                save(
-                    &draft.join(format!("rollback-{number:05}.json")),
-                    batch,
-                    true,
-                )?;
-                save(&draft.join(format!("batch-{number:05}.json")), batch, false)?;
+                let file = |kind| draft.join(format!("{kind}-{number:05}.json"));
+                save(&file("rollback"), batch, true)?;
+                save(&file("batch"), batch, false)?;
             }
             Ok(())
         };
@@ -214,20 +204,17 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<Ex
 
 fn write(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> io::Result<()> {
     write!(out, "{{\"version\":1,\"partitions\":[")?;
-    for (at, it) in moves.iter().enumerate() {
-        let FoundPartition {
-            topic,
-            index,
-            state: old,
-        } = it.partition;
-        write!(out, "{}\n{{\"topic\":", if at == 0 { "" } else { "," })?;
-        serde_json::to_writer(&mut *out, topic.name())?;
-        write!(out, ",\"partition\":{index},\"replicas\":")?;
+    for (at, planned) in moves.iter().enumerate() {
+        let partition = &planned.partition;
         let replicas = if is_inverse {
-            old.replicas()
+            partition.state.replicas()
         } else {
-            &it.replicas
+            &planned.replicas
         };
+
+        write!(out, "{}\n{{\"topic\":", if at == 0 { "" } else { "," })?;
+        serde_json::to_writer(&mut *out, partition.topic.name())?;
+        write!(out, ",\"partition\":{},\"replicas\":", partition.index)?;
         serde_json::to_writer(&mut *out, replicas)?;
         write!(out, "}}")?;
     }
@@ -235,22 +222,13 @@ fn write(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> i
 }
 
 fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool, bootstrap: Bootstrap<'_>) -> String {
-    let copies: usize = plan
-        .reassignments
-        .iter()
-        .map(Reassignment::new_replica_count)
-        .sum();
-    let without_copy = plan
-        .reassignments
-        .iter()
-        .filter(|it| it.new_replica_count() == 0);
-    let (shrinks, reorders): (Vec<_>, Vec<_>) =
-        without_copy.partition(|it| it.replicas.len() < it.partition.state.replicas().len());
-    let total = plan
-        .load_changes
-        .iter()
-        .map(|load| load.received_bytes)
-        .fold(0, i64::saturating_add);
+    let all = plan.reassignments.iter();
+    let copies: usize = all.clone().map(Reassignment::new_replica_count).sum();
+    let without_copy = all.filter(|planned| planned.new_replica_count() == 0);
+    let (shrinks, reorders): (Vec<_>, Vec<_>) = without_copy
+        .partition(|planned| planned.replicas.len() < planned.partition.state.replicas().len());
+    let received_bytes = plan.load_changes.iter().map(|load| load.received_bytes);
+    let total = received_bytes.fold(0, i64::saturating_add);
 
     let size = if has_sizes {
         format!("The data to copy is {}.", bytes(total))
@@ -273,15 +251,14 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool, bootstrap: Bootstr
 
     let mut lines = vec![headline];
     if !shrinks.is_empty() {
-        lines.push(format!(
-            "The plan deletes replicas of {}.",
-            count(shrinks.len(), "partition")
-        ));
+        let partitions = count(shrinks.len(), "partition");
+        lines.push(format!("The plan deletes replicas of {partitions}."));
     }
     lines.extend(plan.failure_messages.iter().chain(&plan.warnings).cloned());
     if plan.reassignments.len() > BATCH && args.batches.is_none() {
         lines.push("The plan is large for one reassignment: split it with --batches.".to_owned());
     }
+
     let mut out = Text::for_stderr();
     lines.iter().for_each(|line| out.prose(0, line));
     if plan.throttle.is_some() {
@@ -292,23 +269,22 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool, bootstrap: Bootstr
     }
 
     let change = |[old, new]: [usize; 2]| format!("{} -> {}", number(old), number(new));
-    let row = |a: &str, b: &str, c: &str| format!("{a:>8}  {b:>18}  {c:>18}");
-    let last = |text: &str| {
+    let mut row = |broker: &str, replicas: &str, leaders: &str, received: &str| {
+        let mut line = format!("{broker:>8}  {replicas:>18}  {leaders:>18}");
         if has_sizes {
-            format!("  {text:>10}")
-        } else {
-            String::new()
+            line += &format!("  {received:>10}");
         }
+        out.row(&line);
     };
-    out.row(&(row("BROKER", "REPLICAS", "PREFERRED LEADERS") + &last("RECEIVES")));
+    row("BROKER", "REPLICAS", "PREFERRED LEADERS", "RECEIVES");
     for load in &plan.load_changes {
         let replicas = change(load.replica_counts);
         let leaders = change(load.leader_counts);
-        out.row(
-            &(row(&load.broker.to_string(), &replicas, &leaders)
-                + &last(&bytes(load.received_bytes))),
-        );
+        let received = bytes(load.received_bytes);
+        row(&load.broker.to_string(), &replicas, &leaders, &received);
     }
+
+    // `report::complain` ends the last line itself.
     out.out.pop();
     out.out
 }

@@ -27,11 +27,11 @@ pub(super) fn restart() {
     NEXT_LINE.set(Duration::from_micros(START.microseconds()) + PROGRESS_PERIOD);
 }
 
-/// Begins a phase and returns the function that reports its progress; see
-/// [`super::verified::Phase`].
-pub(super) fn phase(activity: &'static str) -> Box<dyn FnMut(u64, u64)> {
-    let mut progress = Progress::new(activity);
-    Box::new(move |total, done| progress.at(total, done))
+/// Begins a phase. `activity` is a word such as "Reading". The result takes the phase's total and
+/// the part that is done.
+pub(super) fn phase(activity: &'static str) -> impl FnMut(u64, u64) {
+    let mut progress = Progress::start(activity, STDERR.is_terminal);
+    move |total, done| progress.at(total, done)
 }
 
 /// One phase of a command.
@@ -44,11 +44,6 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Begins a phase. `activity` is a word such as "Reading".
-    pub(super) fn new(activity: &'static str) -> Self {
-        Self::start(activity, STDERR.is_terminal)
-    }
-
     /// Begins a phase that shows a bar but prints no lines, for a command that writes its result
     /// meanwhile.
     pub(super) fn bar_only(activity: &'static str) -> Self {

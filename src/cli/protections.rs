@@ -1,6 +1,7 @@
 //! `kraftd protections`: which protections each voter has, or a controller's file would have.
 
 use std::collections::BTreeSet;
+use std::iter::repeat;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -142,48 +143,34 @@ const fn severity(force: Force) -> Option<Severity> {
 
 fn text(table: &ProtectionTable, is_of_file: bool) -> String {
     let mut out = Text::for_stdout();
-    let headings = Vec::from_iter(
-        table
-            .states_by_voter
-            .keys()
-            .map(|id| format!("VOTER {id}  ")),
-    );
+    let voter_ids = table.states_by_voter.keys();
+    let headings = Vec::from_iter(voter_ids.map(|id| format!("VOTER {id}  ")));
     let heading = format!("{:18}{}", "PROTECTION", headings.concat());
     out.row_with_prose(&[(None, heading)], "WHAT IT DOES");
     for protection in Protection::ALL {
         let mut cells = vec![(None, format!("{:18}", protection.name()))];
         for (column, heading) in table.states_by_voter.values().zip(&headings) {
             let force = column[protection as usize].force;
-            cells.push((
-                severity(force),
-                format!("{:1$}", force.name(), heading.len()),
-            ));
+            let cell = format!("{:1$}", force.name(), heading.len());
+            cells.push((severity(force), cell));
         }
         out.row_with_prose(&cells, protection.purpose());
     }
 
     // Several protections can have the same fix, such as an ACL that the operator adds only once.
     let mut printed_remedies = BTreeSet::new();
-    let missing = table
-        .missing_protections()
-        .into_iter()
-        .map(|gap| (gap, ":"));
-    let limited = table
-        .limited_protections()
-        .into_iter()
-        .map(|gap| (gap, ", but"));
+    let missing = table.missing_protections().into_iter().zip(repeat(":"));
+    let limited = table.limited_protections().into_iter().zip(repeat(", but"));
     for (gap, link) in missing.chain(limited) {
         let state = gap.shared_state;
         out.row("");
         out.prose(0, &format!("{}{link} {}.", gap.headline(), state.reason));
-        let remedies = state.remedy.lines();
-        if remedies
-            .clone()
-            .any(|remedy| printed_remedies.contains(remedy))
-        {
+
+        let mut remedies = state.remedy.lines();
+        if remedies.any(|remedy| printed_remedies.contains(remedy)) {
             out.prose(2, "This also needs the fix above.");
         }
-        for remedy in remedies {
+        for remedy in state.remedy.lines() {
             if printed_remedies.insert(remedy) {
                 out.prose(2, remedy);
             }

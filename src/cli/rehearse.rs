@@ -68,14 +68,9 @@ pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
     }
 
     let origin = Remote::new(&args.source.fetch).open_source(args.source.path(), true)?;
-    let (mut rehearsal, past) = origin.read(|files| {
-        rehearsal::read(
-            files,
-            origin.committed(),
-            &settings,
-            &mut phase("Rehearsing"),
-        )
-    })?;
+    let end = origin.committed();
+    let (mut rehearsal, past) =
+        origin.read(|files| rehearsal::read(files, end, &settings, &mut phase("Rehearsing")))?;
     rehearsal::silently(|| rehearsal.finish())?;
     if past.lacks_records {
         past.notes.iter().for_each(|note| report::note(note));
@@ -84,20 +79,17 @@ pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
     let found = &rehearsal.report;
     let differs = found.counts.different_records > found.counts.known_differences;
     let doubt = rehearsal::doubt(found, !past.lacks_records);
-    let code = ExitCode::from(match (differs || !starts, doubt.is_some()) {
-        (true, _) => 2,
-        (false, true) => 3,
-        (false, false) => 0,
-    });
+    let code = match doubt {
+        _ if differs || !starts => 2,
+        Some(_) => 3,
+        None => 0,
+    };
 
     if args.json {
         let mut document = rehearsal::json(found);
         document["complete"] = (!past.lacks_records).into();
         document["config"] = serde_json::from_slice(&checked).unwrap_or_default();
-        return Ok(report::print_found(
-            code,
-            format!("{document}\n").as_bytes(),
-        ));
+        return Ok(report::print_found(code, format!("{document}\n")));
     }
 
     let mut lines = rehearsal::text(found, doubt.as_deref());

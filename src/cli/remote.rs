@@ -48,11 +48,8 @@ impl Remote {
     /// Adds to a failure to get the log that the brokers cannot replace the log.
     pub(super) fn without_log(&self, what: &str, error: anyhow::Error) -> anyhow::Error {
         use FailureKind::{Denied, Hidden, Unreachable};
-        let failure = error
-            .chain()
-            .find_map(|cause| cause.downcast_ref::<Failure>());
-        match failure.map(|failure| failure.kind) {
-            Some(kind @ (Denied | Hidden | Unreachable)) if self.names_brokers() => {
+        match report::kind_of(&error) {
+            kind @ (Denied | Hidden | Unreachable) if self.names_brokers() => {
                 let need = "needs the metadata log, which only the controllers serve";
                 kind.with(format!("{what} {need}. {error:#}")).into()
             }
@@ -62,43 +59,39 @@ impl Remote {
 
     /// The connection options to repeat in the commands that the output suggests.
     pub(super) fn connection(&self) -> Connection {
-        let [controller_login, broker_login] =
-            [&self.args.command_config, &self.args.broker_config]
-                .map(|file| describe_client_config(file.as_ref()?));
+        let args = &self.args;
+        let [controller_config, broker_config] = [&args.command_config, &args.broker_config]
+            .map(|file| describe_client_config(file.as_ref()?));
 
-        let options = [
-            (
-                "--bootstrap-controller",
-                self.args.bootstrap_controller.as_ref(),
-            ),
-            ("--bootstrap-server", self.args.bootstrap_server.as_ref()),
-            (
-                "--command-config",
-                controller_login.as_ref().map(|it| &it.file),
-            ),
-            ("--broker-config", broker_login.as_ref().map(|it| &it.file)),
+        let path = |config: &Option<ClientConfigFile>| Some(config.as_ref()?.file.clone());
+        let flags = [
+            ("--bootstrap-controller", args.bootstrap_controller.clone()),
+            ("--bootstrap-server", args.bootstrap_server.clone()),
+            ("--command-config", path(&controller_config)),
+            ("--broker-config", path(&broker_config)),
         ];
+        let mut options = Vec::new();
+        for (flag, value) in flags {
+            options.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
+        }
+        if args.is_given() {
+            options.extend(
+                self.cluster_id
+                    .iter()
+                    .map(|id| format!("--cluster-id={id}")),
+            );
+        }
 
-        let given = options
-            .into_iter()
-            .filter_map(|(name, it)| Some([name.into(), it?.clone()]));
-        let id = if self.args.is_given() {
-            self.cluster_id
-                .as_ref()
-                .map(|id| format!("--cluster-id={id}"))
-        } else {
-            None
+        // A suggested command must not name brokers that have failed to respond.
+        let bootstrap_server = match self.broker_failure() {
+            None => args.bootstrap_server.clone(),
+            Some(_) => None,
         };
-        let brokers = match &self.args.bootstrap_server {
-            Some(servers) if self.broker_failure().is_none() => Some(servers.clone()),
-            _ => None,
-        };
-
         Connection {
-            options: given.flatten().chain(id).collect(),
-            bootstrap_server: brokers,
-            broker_config: broker_login.or_else(|| controller_login.clone()),
-            controller_config: controller_login,
+            options,
+            bootstrap_server,
+            broker_config: broker_config.or_else(|| controller_config.clone()),
+            controller_config,
         }
     }
 
@@ -118,11 +111,9 @@ impl Remote {
             ConfigPlace::CommandConfig
         };
 
+        let file = args.broker_config.as_ref().or(args.command_config.as_ref());
         let config = ClientConfig::read(&ClientOptions {
-            file: args
-                .broker_config
-                .as_deref()
-                .or(args.command_config.as_deref()),
+            file: file.map(PathBuf::as_path),
             place,
             servers,
             ..ClientOptions::default()
@@ -302,11 +293,9 @@ impl Remote {
             return Ok(None);
         };
         // Disable local snapshots, so that the copy contains only the leader's.
-        let never = format!(
-            "metadata.log.max.record.bytes.between.snapshots={}",
-            i64::MAX
-        );
-        let client = self.client(&[never])?;
+        let key = "metadata.log.max.record.bytes.between.snapshots";
+        let client = self.client(&[format!("{key}={}", i64::MAX)])?;
+
         let dir = temporary_dir()?;
         let is_first = current_copy().replace(dir.path().to_path_buf()).is_none();
         let observer = Observer {

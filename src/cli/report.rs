@@ -83,49 +83,47 @@ pub(super) fn complain(sentence: &str) {
 
 /// Writes to stdout. A closed pipe (`| head`) is not an error.
 pub(super) fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
-    print_then(ExitCode::SUCCESS, write)
+    print_then(0, write)
 }
 
 /// Writes to stdout and returns `code`, unless that failed.
-fn print_then(code: ExitCode, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
+fn print_then(code: u8, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
     match write(&mut out).and_then(|()| out.flush()) {
-        Ok(()) => code,
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => code,
+        Ok(()) => code.into(),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => code.into(),
         Err(error) => exit(Err(anyhow!("the result cannot be printed: {error}"))),
     }
 }
 
 /// Prints findings and returns `code`, unless that failed.
-pub(super) fn print_found(code: ExitCode, text: &[u8]) -> ExitCode {
-    print_then(code, |out| out.write_all(text))
+pub(super) fn print_found(code: u8, text: impl AsRef<[u8]>) -> ExitCode {
+    print_then(code, |out| out.write_all(text.as_ref()))
 }
 
 /// Like [`print()`], for prose and tables: escapes each line, and wraps it in a terminal. JSON,
 /// shell scripts and text with colour must not pass through here.
 pub(super) fn print_lines(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
-    print(|out| write_lines(out, STDOUT.width(), write))
+    print(|out| write_lines(out, write))
 }
 
 /// Like [`print_lines`], for finished text. Returns `code`, unless printing failed.
-pub(super) fn print_text(code: ExitCode, text: &str) -> ExitCode {
-    let width = STDOUT.width();
+pub(super) fn print_text(code: u8, text: &str) -> ExitCode {
     print_then(code, |out| {
-        write_lines(out, width, |out| out.write_all(text.as_bytes()))
+        write_lines(out, |out| out.write_all(text.as_bytes()))
     })
 }
 
 /// Like [`print_text`], but never wraps: for properties, and the output of Kafka's tools.
-pub(super) fn print_unwrapped(code: ExitCode, text: &str) -> ExitCode {
-    print_found(code, plain(text).as_bytes())
+pub(super) fn print_unwrapped(code: u8, text: &str) -> ExitCode {
+    print_found(code, plain(text))
 }
 
 fn write_lines(
     out: &mut dyn Write,
-    width: Option<usize>,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut lines = TextLines::new(out, width);
+    let mut lines = TextLines::new(out, STDOUT.width());
     write(&mut lines)?;
     lines.flush()
 }
@@ -181,9 +179,8 @@ fn exit_code(error: &anyhow::Error) -> ExitCode {
 
 /// The kind of the outermost [`Failure`]. Any other error is one of the arguments or the machine.
 pub(super) fn kind_of(error: &anyhow::Error) -> FailureKind {
-    let failure = error
-        .chain()
-        .find_map(|cause| cause.downcast_ref::<Failure>());
+    let mut causes = error.chain();
+    let failure = causes.find_map(|cause| cause.downcast_ref::<Failure>());
     failure.map_or(FailureKind::Invalid, |failure| failure.kind)
 }
 

@@ -85,7 +85,7 @@ pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitC
         tracing::warn!("{warning}");
     }
 
-    let (loaded, secured) = match configuration::load_with(file, &platform.overrides(args)) {
+    let (loaded, secured) = match configuration::load(file, &platform.overrides(args)) {
         Ok(loaded) => loaded,
         Err(findings) => return Ok(platform.refuse(&findings, file)),
     };

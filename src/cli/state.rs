@@ -10,7 +10,6 @@ use kraftd_core::types::shell::word;
 
 use super::addresses::FetchArgs;
 use super::past::{self, At};
-use super::progress::phase;
 use super::remote::Remote;
 use super::{path, report};
 use crate::observer::tree::{Unknown, View, json, text};
@@ -58,10 +57,8 @@ pub(super) fn run(args: &StateArgs) -> anyhow::Result<ExitCode> {
         _ => args.selector.as_str().into(),
     };
 
-    let past = origin.load(args.at, &mut phase("Reading"))?;
-    for note in &past.notes {
-        report::note(note);
-    }
+    let past = past::load(&origin, args.at)?;
+    past.notes.iter().for_each(|note| report::note(note));
 
     let view = View {
         image: &past.image,

@@ -9,7 +9,6 @@ use kraftd_diagnosis::{Check, Scope, Severity, Subject, diagnose};
 use super::addresses::SourceArgs;
 use super::collect::{Collector, Extent, Wanted};
 use super::ignore::IgnoreArgs;
-use super::terminal::Text;
 use super::wait::{self, Outcome, TimeLimit};
 use super::{report, status_text};
 use crate::observer::source::client_changes::RecentChanges;
@@ -121,10 +120,9 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
     }
 
     let verdict = diagnose(&subject, &acceptance);
-    acceptance
-        .ineffective_rule_notes(&verdict, seen.now)
-        .iter()
-        .for_each(|note| report::note(note));
+    for note in acceptance.ineffective_rule_notes(&verdict, seen.now) {
+        report::note(&note);
+    }
 
     let changes = collector.changes.recent(&seen, subject.scope);
     let connection = collector.remote.connection();
@@ -135,8 +133,7 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
         let counts = subject.map(|subject| subject.counts);
         kraftd_diagnosis::json::status_document(&verdict, counts, &connection, &source).into_line()
     } else {
-        let out = Text::for_stdout();
-        status_text::text(out, &verdict, subject, changes.as_ref(), &connection).into()
+        status_text::text(&verdict, subject, changes.as_ref(), &connection).into()
     };
     let code = match verdict.severity() {
         Severity::Critical | Severity::Degraded => 2,

@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 
-use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, count, duration};
+use kraftd_core::types::Timestamp;
+use kraftd_core::types::format::{EXAMPLES_MAX, age_ms, clock, count, duration};
 use kraftd_diagnosis::facts::listed::topic_lines;
 use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::remedies::explain::Explanation;
@@ -10,49 +11,47 @@ use kraftd_diagnosis::remedies::{Bootstrap, Connection, SharedRemedy};
 use kraftd_diagnosis::stop::fault_tolerance_sentence;
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 
-use super::status_changes;
 use super::terminal::Text;
 use crate::observer::source::client_changes::RecentChanges;
 
-/// The answers of a healthy cluster to frequent questions that no advice answers.
-fn fine(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
-    let mut brokers = subject.image().brokers().values();
-    let balance = if brokers.any(|broker| broker.rack.is_some()) {
-        "Leaders are balanced within each rack."
-    } else {
-        "Leaders are balanced."
-    };
-
-    let checks = || {
-        verdict
-            .findings()
-            .iter()
-            .chain(verdict.accepted())
-            .map(|found| found.check)
-            .chain(verdict.unchecked().iter().copied())
-    };
-    let is_skewed = checks().any(|it| matches!(it, Check::LeaderSkew | Check::LeadersNotPreferred));
-    let has_upgrade = checks().any(Check::is_about_upgrade);
-    let answers = [
-        (is_skewed || !subject.is_ready_for_balance(), balance),
-        (has_upgrade, "The metadata.version is up to date."),
-    ];
-    let answers = answers.into_iter().filter(|(has_advice, _)| !has_advice);
-    let survival = (!subject.lacks(Need::TopicSettings)).then(|| fault_tolerance_sentence(subject));
-    let texts = answers.map(|(_, text)| text).chain(survival.as_deref());
-
+/// What `--all` adds for a healthy cluster: the answers to frequent questions that no advice
+/// answers.
+fn reassurance(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let applies = verdict.severity() == Severity::Healthy
         && subject.lists_all
         && subject.scope == Scope::Cluster
         && !verdict.accepted().iter().any(Finding::is_problem);
-    applies
-        .then(|| Vec::from_iter(texts).join(" "))
-        .filter(|line| !line.is_empty())
+    if !applies {
+        return None;
+    }
+
+    // Only a check that has run and has found nothing allows a reassuring sentence.
+    let findings = verdict.findings().iter().chain(verdict.accepted());
+    let mut open_checks = Vec::from_iter(findings.map(|found| found.check));
+    open_checks.extend(verdict.unchecked());
+    let may_be_skewed = open_checks.contains(&Check::LeaderSkew)
+        || open_checks.contains(&Check::LeadersNotPreferred);
+
+    let mut sentences = Vec::new();
+    if !may_be_skewed && subject.is_ready_for_balance() {
+        let mut brokers = subject.image().brokers().values();
+        sentences.push(if brokers.any(|broker| broker.rack.is_some()) {
+            "Leaders are balanced within each rack."
+        } else {
+            "Leaders are balanced."
+        });
+    }
+    if !open_checks.into_iter().any(Check::is_about_upgrade) {
+        sentences.push("The metadata.version is up to date.");
+    }
+    let survival = (!subject.lacks(Need::TopicSettings)).then(|| fault_tolerance_sentence(subject));
+    sentences.extend(survival.as_deref());
+
+    Some(sentences.join(" ")).filter(|line| !line.is_empty())
 }
 
 /// Formats a verdict for the terminal. `subject` is `None` without metadata.
 pub(super) fn text(
-    out: Text,
     verdict: &Verdict,
     subject: Option<&Subject<'_>>,
     changes: Option<&RecentChanges>,
@@ -60,7 +59,7 @@ pub(super) fn text(
 ) -> String {
     let bootstrap = Bootstrap::Address(subject.map(Subject::image), connection);
     let mut report = Report {
-        out,
+        out: Text::for_stdout(),
         verdict,
         subject,
         bootstrap,
@@ -97,11 +96,10 @@ impl Report<'_> {
         }
 
         match verdict.severity() {
-            Severity::Healthy => self.out.titled(
-                Severity::Healthy,
-                "Healthy:",
-                &lowercase(verdict.headline()),
-            ),
+            Severity::Healthy => {
+                let headline = lowercase(verdict.headline());
+                self.out.titled(Severity::Healthy, "Healthy:", &headline);
+            }
             Severity::Unknown if subject.is_some() => {
                 let overview = lowercase(verdict.overview());
                 self.out.prose(0, &format!("As far as known: {overview}"));
@@ -109,7 +107,7 @@ impl Report<'_> {
             _ if subject.is_none() => self.out.prose(0, verdict.overview()),
             _ => {}
         }
-        if let Some(line) = subject.and_then(|subject| fine(verdict, subject)) {
+        if let Some(line) = subject.and_then(|subject| reassurance(verdict, subject)) {
             self.out.prose(2, &line);
         }
 
@@ -119,25 +117,42 @@ impl Report<'_> {
             self.details(finding, 2);
         }
 
-        let notes = Vec::from_iter(
-            verdict
-                .mode_line()
-                .into_iter()
-                .chain(verdict.accepted_line()),
-        );
+        let notes = verdict.mode_line().into_iter();
+        let notes = Vec::from_iter(notes.chain(verdict.accepted_line()));
         if !notes.is_empty() {
             self.out.prose(0, &notes.join(" "));
         }
 
         if let Some((changes, subject)) = changes.zip(subject) {
-            status_changes::write(&mut self.out, changes, subject.now);
+            self.recent_changes(changes, subject.now);
         }
         self.coverage();
         for found in verdict.findings().iter().filter(is_prominent) {
-            self.out.prose(
-                0,
-                &format!("{} {} [{}]", found.text, found.advice, found.check),
-            );
+            let line = format!("{} {} [{}]", found.text, found.advice, found.check);
+            self.out.prose(0, &line);
+        }
+    }
+
+    /// Writes the recent changes, or nothing if the whole window is known to have none that can
+    /// break clients.
+    fn recent_changes(&mut self, changes: &RecentChanges, now: Timestamp) {
+        let mut indent = 0;
+        if !changes.shown.is_empty() {
+            let pointer = match changes.more() {
+                Some(more) => format!("{more} in `kraftd history`"),
+                None => "see `kraftd history`".to_owned(),
+            };
+            let heading = format!("Recent changes that can affect clients ({pointer}):");
+            self.out.prose(0, &heading);
+            indent = 2;
+        }
+
+        for change in &changes.shown {
+            let time = format!("  {}  ", clock(change.event.time, now));
+            self.out.row_with_prose(&[(None, time)], &change.summary());
+        }
+        if let Some(limit) = changes.limit(now) {
+            self.out.prose(indent, &limit);
         }
     }
 
@@ -234,10 +249,8 @@ impl Report<'_> {
         }
         if all.len() > shown {
             let first = count(shown, "partition");
-            self.out.prose(
-                0,
-                &format!("These are the first {first}; --all explains the others too."),
-            );
+            let line = format!("These are the first {first}; --all explains the others too.");
+            self.out.prose(0, &line);
         }
 
         for remedy in &shared {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use clap::error::{ContextKind, ErrorKind};
 use kraftd_core::types::conflict::Choice;
 
 use super::report;
@@ -83,7 +84,7 @@ const NO_DAEMON: &str = "-daemon is not supported, kraftd stays in the foregroun
 /// The message for a malformed `--override`. clap's would repeat the argument, which can hold a
 /// password.
 fn invalid_override(error: &clap::Error) -> Option<String> {
-    let option = error.get(clap::error::ContextKind::InvalidArg)?.to_string();
+    let option = error.get(ContextKind::InvalidArg)?.to_string();
     let cause = error.source()?;
     option
         .starts_with("--override ")
@@ -93,9 +94,8 @@ fn invalid_override(error: &clap::Error) -> Option<String> {
 /// The message for a stray argument of a `format` that has a password. clap's would repeat the
 /// argument, which can be the part of an unquoted `--add-scram` after a space.
 fn split_credential(error: &clap::Error, words: &[OsString]) -> Option<String> {
-    let argument = error.get(clap::error::ContextKind::InvalidArg)?.to_string();
-    let is_stray =
-        error.kind() == clap::error::ErrorKind::UnknownArgument && !argument.starts_with("--");
+    let argument = error.get(ContextKind::InvalidArg)?.to_string();
+    let is_stray = error.kind() == ErrorKind::UnknownArgument && !argument.starts_with("--");
     let is_format = words.get(1).is_some_and(|command| command == "format");
     let has_password = words
         .iter()
@@ -110,22 +110,19 @@ fn split_credential(error: &clap::Error, words: &[OsString]) -> Option<String> {
 
 /// Prints help, or the error in the command line.
 pub(super) fn usage(error: &clap::Error) -> ExitCode {
-    let word = std::env::args_os()
-        .nth(1)
-        .map(|it| it.to_string_lossy().into_owned());
-    let is_daemon = std::env::args_os().any(|it| it == "-daemon" || it == "--daemon");
-    let advice = if is_daemon {
+    let words = Vec::from_iter(std::env::args_os());
+    let is_daemon = |word: &OsString| word == "-daemon" || word == "--daemon";
+    let advice = if words.iter().any(is_daemon) {
         Some(NO_DAEMON.to_owned())
     } else {
-        invalid_override(error)
-            .or_else(|| split_credential(error, &Vec::from_iter(std::env::args_os())))
+        invalid_override(error).or_else(|| split_credential(error, &words))
     };
     match advice {
         Some(sentence) if error.use_stderr() => report::note(&sentence),
         _ => report::print_usage(error),
     }
 
-    let missing = error.get(clap::error::ContextKind::InvalidArg);
+    let missing = error.get(ContextKind::InvalidArg);
     if missing.is_some_and(|it| it.to_string() == "<SOURCE>") {
         report::note(
             "SOURCE is a log directory or a backup. For a running cluster, pass \
@@ -133,7 +130,7 @@ pub(super) fn usage(error: &clap::Error) -> ExitCode {
              profile with `kraftd profile save`.",
         );
     }
-    let has_two_sources = error.kind() == clap::error::ErrorKind::ArgumentConflict
+    let has_two_sources = error.kind() == ErrorKind::ArgumentConflict
         && error
             .context()
             .any(|(_, argument)| argument.to_string().contains("[SOURCE]"));
@@ -147,10 +144,8 @@ pub(super) fn usage(error: &clap::Error) -> ExitCode {
     if !error.use_stderr() {
         return ExitCode::SUCCESS;
     }
-    let Some(word) = word else {
-        return ExitCode::from(WRONG_USAGE);
-    };
-    if STORAGE_COMMANDS.contains(&word.as_str()) {
+    let command = words.get(1).and_then(|word| word.to_str());
+    if command.is_some_and(|name| STORAGE_COMMANDS.contains(&name)) {
         ExitCode::FAILURE
     } else {
         ExitCode::from(WRONG_USAGE)

@@ -69,16 +69,17 @@ impl Words<'_> {
     /// Whether the command can connect, and names neither a cluster nor files.
     fn lacks_source(&self) -> bool {
         // The only argument of `state` is a selector unless it is a file.
-        let has_source = || {
-            self.parse(&self.words)
-                .is_ok_and(|all| match all.subcommand() {
-                    Some(("state", args)) => args
-                        .get_one::<PathBuf>("source")
-                        .is_some_and(|path| is_file(path)),
-                    _ => true,
-                })
+        let has_source = |matches: clap::ArgMatches| match matches.subcommand() {
+            Some(("state", args)) => {
+                let source = args.get_one::<PathBuf>("source");
+                source.is_some_and(|path| is_file(path))
+            }
+            _ => true,
         };
-        !self.has_address() && self.with(CONTROLLERS, "HOST:1".into()).is_some() && !has_source()
+
+        !self.has_address()
+            && self.with(CONTROLLERS, "HOST:1".into()).is_some()
+            && !self.parse(&self.words).is_ok_and(has_source)
     }
 
     fn add_addresses(&mut self, profile: &Profile) {
@@ -93,14 +94,9 @@ impl Words<'_> {
         }
     }
 
-    fn add_logins(
-        &mut self,
-        Profile {
-            controllers,
-            brokers,
-        }: Profile,
-    ) {
-        let [controllers, brokers] = [controllers, brokers].map(|side| Some(side?.file.into()));
+    fn add_client_configs(&mut self, profile: Profile) {
+        let sides = [profile.controllers, profile.brokers];
+        let [controllers, brokers] = sides.map(|side| Some(side?.file.into()));
         match controllers {
             Some(file) => {
                 self.add(CONFIG, Some(file));
@@ -172,7 +168,7 @@ pub(super) fn complete(
         line.add(BROKER_CONFIG, of(BROKER_CONFIG));
     }
     if let Some(profile) = profile {
-        line.add_logins(profile);
+        line.add_client_configs(profile);
     }
 
     Ok(Completed {

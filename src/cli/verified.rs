@@ -10,13 +10,11 @@ use kraftd_shell::storage::verify::metadata::Metadata;
 use kraftd_shell::storage::verify::{Severity, verify};
 use serde_json::Value;
 
+use super::progress::phase;
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::Past;
 use crate::observer::tree::iso_time;
 use crate::observer::tree::leaf::provenance_json;
-
-/// Begins a phase, such as "Writing". The result takes its total and the part that is done.
-pub(crate) type Phase = fn(&'static str) -> Box<dyn FnMut(u64, u64)>;
 
 /// The quorum of `past`, which was read from `origin` and must be a state that a cluster had.
 pub(crate) fn quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
@@ -70,11 +68,7 @@ pub(crate) fn summary_json(past: &Past) -> Value {
 }
 
 /// Passes the records of `past` on to `sink`, and shows the progress.
-pub(crate) fn with_progress(
-    past: &Past,
-    sink: RecordSink<'_>,
-    phase: Phase,
-) -> impl FnMut(VersionedRecord) {
+pub(crate) fn with_progress(past: &Past, sink: RecordSink<'_>) -> impl FnMut(VersionedRecord) {
     let total = past.image.partition_count() as u64;
     let mut done = 0;
     let mut progress = phase("Writing");
@@ -86,12 +80,10 @@ pub(crate) fn with_progress(
 }
 
 /// Runs the checks of `fsck` on a new directory.
-pub(crate) fn check(dir: &Path, phase: Phase) -> anyhow::Result<()> {
-    let findings = verify::<Metadata>(dir, &mut phase("Checking"))?.findings;
-    if let Some(finding) = findings
-        .iter()
-        .find(|found| found.severity > Severity::Note)
-    {
+pub(crate) fn check(dir: &Path) -> anyhow::Result<()> {
+    let report = verify::<Metadata>(dir, &mut phase("Checking"))?;
+    let mut findings = report.findings.iter();
+    if let Some(finding) = findings.find(|found| found.severity > Severity::Note) {
         bail!("the result is invalid, do not use it: {}", finding.what);
     }
     Ok(())

@@ -23,11 +23,14 @@ pub(super) struct TimeLimit(Duration);
 
 impl TimeLimit {
     pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
-        let signed = text.parse::<jiff::SignedDuration>().ok();
-        let time = signed.and_then(|signed| Duration::try_from(signed).ok());
-        time.map(Self)
-            .context("write a duration with its unit, as in 90s, 30m or 2h")
+        let limit = parse_duration(text).map(Self);
+        limit.context("write a duration with its unit, as in 90s, 30m or 2h")
     }
+}
+
+/// Parses a duration such as `90s`; `None` if it is invalid or negative.
+pub(super) fn parse_duration(text: &str) -> Option<Duration> {
+    Duration::try_from(text.parse::<jiff::SignedDuration>().ok()?).ok()
 }
 
 /// The flag as clap has parsed it: it can be absent, or lack its value.
@@ -134,8 +137,7 @@ pub(super) fn until_success<C: AsRef<Remote>>(
                 if outcome.code != 0 && flag.is_some() && wait.is_over() {
                     report::progress("the time limit of --wait has passed");
                 }
-                let code = ExitCode::from(outcome.code);
-                return Ok(report::print_found(code, &outcome.output));
+                return Ok(report::print_found(outcome.code, outcome.output));
             }
             Ok(outcome) => outcome.reason,
             Err(error) if wait.is_over() || !may_pass(&error, client.as_ref()) => {

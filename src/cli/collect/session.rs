@@ -27,20 +27,12 @@ impl BrokerSession {
         let network = Network::new()?;
         network.start(&mut client, None)?;
 
-        let others = brokers
-            .addresses
-            .values()
-            .filter(|address| **address != brokers.entrance);
-        let addresses = [&brokers.entrance]
-            .into_iter()
-            .chain(others)
-            .cloned()
-            .collect();
-        let view = ClientView::new(
-            client.settings.clone(),
-            addresses,
-            brokers.cluster_id.clone(),
-        );
+        // The broker that has just responded comes first.
+        let mut addresses = vec![brokers.entrance.clone()];
+        let all = brokers.addresses.values();
+        addresses.extend(all.filter(|other| **other != brokers.entrance).cloned());
+        let cluster_id = brokers.cluster_id.clone();
+        let view = ClientView::new(client.settings.clone(), addresses, cluster_id);
 
         Ok(Some(Self {
             view,

@@ -52,10 +52,9 @@ impl Watched {
             let broker = image.broker(diagnosis.broker);
             broker.is_some_and(|broker| broker.is_active() && broker.epoch == *epoch)
         });
-        facts
-            .quorum
-            .broker_notes
-            .extend(current.map(|(_, diagnosis)| diagnosis.note()));
+        let notes = current.map(|(_, diagnosis)| diagnosis.note());
+        facts.quorum.broker_notes.extend(notes);
+
         facts.merge_broker_measurements(self.measured);
         facts.merge_broker_measurements(self.entrances);
         facts.suspected_brokers = self.sampling;

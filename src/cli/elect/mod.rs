@@ -108,10 +108,8 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     let remote = Remote::new(&args.fetch);
     let mut past = load(&remote, true)?;
     let facts = remote.controller_facts()?;
-    let cluster_id = past
-        .cluster
-        .clone()
-        .context("the id of the cluster is unknown")?;
+    let cluster_id = past.cluster.clone();
+    let cluster_id = cluster_id.context("the id of the cluster is unknown")?;
     let mut cluster = Cluster {
         remote: &remote,
         leader: facts.controllers().leader_address().cloned(),
@@ -162,7 +160,7 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
         out.out.into()
     };
     let code = if found.is_done() { 0 } else { 2 };
-    Ok(report::print_found(ExitCode::from(code), &text))
+    Ok(report::print_found(code, text))
 }
 
 /// Loads the metadata from the active controller, because that of a broker can be outdated.
@@ -295,12 +293,10 @@ impl Admin for Cluster<'_> {
     }
 
     fn reassign(&mut self, targets: &[(&PartitionName, Vec<i32>)]) -> Result<Refusals, Failure> {
-        let targets = Vec::from_iter(
-            targets
-                .iter()
-                .map(|(it, ids)| ((&*it.topic, it.index), &ids[..])),
-        );
-        self.write(async |it| it.reassign(&targets).await)
+        let targets = targets.iter();
+        let targets = targets.map(|(name, ids)| ((&*name.topic, name.index), &ids[..]));
+        let targets = Vec::from_iter(targets);
+        self.write(async |connection| connection.reassign(&targets).await)
     }
 
     fn elect_unclean(&mut self, partitions: &[&PartitionName]) -> Result<Refusals, Failure> {

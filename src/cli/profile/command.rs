@@ -12,8 +12,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use kraftd_shell::config::client::BootstrapAddresses;
 use kraftd_shell::config::{self, PropertyOrigin};
 
-use super::check::{BROKERS, CONTROLLERS, Role, Side};
-use super::{CURRENT, Profile, Profiles};
+use super::check::{BROKERS, CONTROLLERS, Role};
+use super::{CURRENT, Profiles};
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
 use crate::observer::tree::text::one_line;
@@ -109,9 +109,9 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
     let dir = profiles.path(name)?;
     let written = crate::cli::new_file::replace(&file, format!("{name}\n").as_bytes());
     written.with_context(|| cannot_write(&file))?;
-    Ok(report::print_lines(|out| {
-        writeln!(out, "The current profile is {name}, in {}", dir.display())
-    }))
+
+    let line = format!("The current profile is {name}, in {}\n", dir.display());
+    Ok(report::print_text(0, &line))
 }
 
 /// The findings that a valid profile accepts.
@@ -133,37 +133,23 @@ fn cannot_write(path: &Path) -> String {
 
 fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
     let mut text = String::new();
-    let mut code = ExitCode::SUCCESS;
+    let mut code = 0;
     for name in profiles.names() {
-        let mark = if profiles.current().as_ref() == Some(&name) {
-            '*'
-        } else {
-            ' '
+        let is_current = profiles.current().as_ref() == Some(&name);
+        let mark = if is_current { '*' } else { ' ' };
+        let description = match profiles.read(&name) {
+            Ok(profile) => {
+                let [controllers, brokers] = [profile.controllers, profile.brokers]
+                    .map(|side| side.and_then(|side| side.servers))
+                    .map(|servers| servers.unwrap_or_else(|| "-".into()));
+                format!("controllers {controllers}, brokers {brokers}")
+            }
+            Err(error) => {
+                code = 2;
+                format!("{error:#}")
+            }
         };
-        let servers = |side: Option<Side>| {
-            side.and_then(|side| side.servers)
-                .unwrap_or_else(|| "-".into())
-        };
-        let what = profiles.read(&name).map(
-            |Profile {
-                 controllers,
-                 brokers,
-             }| {
-                format!(
-                    "controllers {}, brokers {}",
-                    servers(controllers),
-                    servers(brokers)
-                )
-            },
-        );
-
-        if what.is_err() {
-            code = ExitCode::from(2);
-        }
-        text += &format!(
-            "{mark} {name}: {}\n",
-            one_line(&what.unwrap_or_else(|error| format!("{error:#}")))
-        );
+        text += &format!("{mark} {name}: {}\n", one_line(&description));
     }
 
     if text.is_empty() {
@@ -186,10 +172,8 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
         text += &format!("# {}\n", side.file.display());
         for line in config::read_lines(&side.file)? {
             if !line.has_public_name {
-                text += &format!(
-                    "# line {} is hidden: it may contain a secret\n",
-                    line.number
-                );
+                let number = line.number;
+                text += &format!("# line {number} is hidden: it may contain a secret\n");
                 continue;
             }
             let is_public = super::check::is_public(&line.key) && line.joins.is_empty();
@@ -197,7 +181,7 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
             text += &(one_line(&format!("{}={value}", line.key)) + "\n");
         }
     }
-    Ok(report::print_unwrapped(ExitCode::SUCCESS, &text))
+    Ok(report::print_unwrapped(0, &text))
 }
 
 /// Deletes a profile. Deletes nothing if its folder has other files, such as a keystore.
@@ -205,11 +189,8 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
     let dir = profiles.existing(name)?;
     let cannot = || format!("cannot delete {}", dir.display());
     let mut files = fs::read_dir(&dir).with_context(cannot)?.flatten();
-    if let Some(other) = files.find(|file| {
-        [CONTROLLERS, BROKERS]
-            .iter()
-            .all(|role| file.file_name() != role.file)
-    }) {
+    let own_names = [CONTROLLERS.file, BROKERS.file];
+    if let Some(other) = files.find(|file| own_names.iter().all(|own| file.file_name() != *own)) {
         let path = other.path();
         bail!(
             "{} is not part of the profile: move it out of the profile's directory first",
@@ -220,9 +201,8 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
     if profiles.current().as_deref() == Some(name) {
         fs::remove_file(profiles.folder()?.join(CURRENT)).with_context(cannot)?;
     }
-    Ok(report::print_lines(|out| {
-        writeln!(out, "Deleted the profile {name}")
-    }))
+    let line = format!("Deleted the profile {name}\n");
+    Ok(report::print_text(0, &line))
 }
 
 /// Saves a profile. The old one stays unless the new one is valid.

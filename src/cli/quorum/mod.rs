@@ -9,13 +9,11 @@ use anyhow::Context as _;
 use clap::Args;
 use kraftd_common::reason::Reason;
 use kraftd_common::{Failure, FailureKind};
-use kraftd_diagnosis::Check;
-use kraftd_diagnosis::Finding;
 use kraftd_diagnosis::checks::quorum::compare_controllers;
 use kraftd_diagnosis::facts::members::Quorum;
-use kraftd_diagnosis::facts::voter::AnswerRoute;
-use kraftd_diagnosis::facts::voter::{Answer, ControllerTarget};
+use kraftd_diagnosis::facts::voter::{Answer, AnswerRoute, ControllerTarget};
 use kraftd_diagnosis::remedies::Bootstrap;
+use kraftd_diagnosis::{Check, Finding};
 
 use super::addresses::{FetchArgs, RemoteArgs};
 use super::collect::BrokerSession;
@@ -55,9 +53,7 @@ pub(super) struct QuorumArgs {
 }
 
 fn parse_timeout(text: &str) -> anyhow::Result<Duration> {
-    let signed = text.parse::<jiff::SignedDuration>().ok();
-    let timeout = signed.and_then(|signed| Duration::try_from(signed).ok());
-    timeout
+    wait::parse_duration(text)
         .filter(|timeout| !timeout.is_zero() && *timeout <= TIMEOUT_MAX)
         .context("write a duration above 0 and up to 1h with its unit, as in 3s or 500ms")
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::Timestamp;
-use kraftd_core::types::format::span;
+use kraftd_core::types::format::{list, span};
 use kraftd_core::types::ids::base64url;
 use kraftd_diagnosis::facts::members::{Controller, Quorum};
 use kraftd_diagnosis::facts::quorum::MetadataReplica;
@@ -124,11 +124,9 @@ fn observer(quorum: &Quorum<'_>, progress: &MetadataReplica) -> Value {
 }
 
 fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
-    let all = quorum
-        .views
-        .iter()
-        .flat_map(|(_, it)| &it.denied_operations);
-    Vec::from_iter(BTreeSet::from_iter(all.copied()))
+    let views = quorum.views.iter();
+    let operations = views.flat_map(|(_, view)| &view.denied_operations);
+    Vec::from_iter(BTreeSet::from_iter(operations.copied()))
 }
 
 /// The hint that this command may run outside the cluster's network. It is empty if the controllers
@@ -163,61 +161,54 @@ pub(super) fn text(
         None => "",
     };
     let state = format!("epoch {epoch}, high watermark {high_watermark}{kind}");
-    out.prose(
-        0,
-        &match (quorum.most_current_view(), quorum.leader()) {
-            (None, _) => format!("No controller could be queried at {time}"),
-            (_, None) if quorum.is_outside_network => {
-                format!("Cluster {cluster} at {time}: no leader reached, {state}")
-            }
-            (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
-            _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
-        },
-    );
+    let headline = match (quorum.most_current_view(), quorum.leader()) {
+        (None, _) => format!("No controller could be queried at {time}"),
+        (_, None) if quorum.is_outside_network => {
+            format!("Cluster {cluster} at {time}: no leader reached, {state}")
+        }
+        (_, None) => format!("Cluster {cluster} at {time}: no leader found, {state}"),
+        _ => format!("Cluster {cluster} at {time}: leader {leader}, {state}"),
+    };
+    out.prose(0, &headline);
+
     table(&mut out, &CONTROLLER_COLUMNS, &report["controllers"]);
     table(&mut out, &OBSERVER_COLUMNS, &report["observers"]);
     out.row("");
+
     for finding in findings {
-        out.titled(
-            finding.severity,
-            &format!("{}:", finding.check),
-            &finding.text,
-        );
+        let title = format!("{}:", finding.check);
+        out.titled(finding.severity, &title, &finding.text);
         out.prose(2, &finding.advice);
-        finding
-            .commands(at)
-            .for_each(|command| out.command(4, &command));
+        for command in finding.commands(at) {
+            out.command(4, &command);
+        }
     }
-    let mut lines = Vec::new();
-    let is_in_order = !findings.iter().any(Finding::is_problem);
-    match (is_in_order, quorum.is_outside_network) {
-        (true, false) => lines.push(
-            "No problems in the quorum. `kraftd status` checks brokers and partitions.".to_owned(),
-        ),
-        (true, true) => lines.push("The leader reports that all voters are fetching.".to_owned()),
-        (false, _) => {}
+    if !findings.iter().any(Finding::is_problem) {
+        let all_clear = if quorum.is_outside_network {
+            "The leader reports that all voters are fetching."
+        } else {
+            "No problems in the quorum. `kraftd status` checks brokers and partitions."
+        };
+        out.prose(0, all_clear);
     }
+
+    // The last lines say what the report lacks.
     if quorum.is_forwarded() {
-        lines.push(
-            "Not checked: each voter's own view of the quorum. This is only the leader's report, \
-             forwarded by a broker."
-                .to_owned(),
-        );
+        let gap = "Not checked: each voter's own view of the quorum. This is only the leader's \
+                   report, forwarded by a broker.";
+        out.prose(0, gap);
     } else if quorum.is_outside_network {
-        let addresses = quorum.members.iter().filter_map(|it| it.address.as_ref());
+        let members = quorum.members.iter();
+        let addresses = list(members.filter_map(|member| member.address.as_ref()));
         let hint = outside_hint(quorum, findings);
-        lines.push(format!(
-            "The report is incomplete: no advertised address works from here ({}).{hint}",
-            Vec::from_iter(addresses.map(ToString::to_string)).join(", ")
-        ));
+        let gap = format!("no advertised address works from here ({addresses}).{hint}");
+        out.prose(0, &format!("The report is incomplete: {gap}"));
     }
     let denied = denied(quorum).join(", ");
     if !denied.is_empty() {
-        lines.push(format!(
-            "The report is incomplete: this principal lacks {denied} on the cluster."
-        ));
+        let gap = format!("this principal lacks {denied} on the cluster.");
+        out.prose(0, &format!("The report is incomplete: {gap}"));
     }
-    lines.iter().for_each(|line| out.prose(0, line));
     out.out
 }
 
@@ -237,10 +228,10 @@ fn table<const N: usize>(out: &mut Text, columns: &[(&str, &str); N], rows: &Val
     let Some(rows) = rows.as_array().filter(|rows| !rows.is_empty()) else {
         return;
     };
+
     let mut cells = vec![columns.map(|(heading, _)| heading.to_owned())];
-    cells.extend(
-        rows.iter()
-            .map(|row| columns.map(|(_, key)| cell(row, key))),
-    );
+    for row in rows {
+        cells.push(columns.map(|(_, key)| cell(row, key)));
+    }
     out.table(&cells);
 }

@@ -26,8 +26,7 @@ use super::folder::{Folder, is_log_untouched};
 use super::ports;
 use super::risks::{self, Risk};
 use super::running::{NewQuorum, RunningNodeSearch};
-use crate::cli::progress::phase;
-use crate::cli::{path, report, verified};
+use crate::cli::{past, path, report, verified};
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::Past;
 use crate::runtime::check_authorizer;
@@ -114,11 +113,8 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     }
     if !has_new_log {
         let mut risks = node.metadata_risks(&folder);
-        risks.extend(node.running_node_risks(
-            &folder,
-            current_config.as_ref(),
-            &args.ignore_port,
-        )?);
+        let ignored_ports = &args.ignore_port;
+        risks.extend(node.running_node_risks(&folder, current_config.as_ref(), ignored_ports)?);
         risks::refuse_or_warn(risks, args.accept_loss)?;
     }
 
@@ -151,11 +147,8 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     lines.push(format!(
         "Start node {id} once every new folder has been applied."
     ));
-    Ok(report::print_lines(|out| {
-        lines
-            .iter()
-            .try_for_each(|line| writeln!(out, "{}", OneLine(line)))
-    }))
+    let text = String::from_iter(lines.iter().map(|line| format!("{}\n", OneLine(line))));
+    Ok(report::print_text(0, &text))
 }
 
 impl<'a> TargetNode<'a> {
@@ -217,13 +210,9 @@ impl<'a> TargetNode<'a> {
 
         // An unreadable log only causes a note, because a damaged log may be the reason for the
         // recovery.
-        let load_metadata = || Origin::Files(dir.clone()).load(None, &mut phase("Reading"));
-        let load_result = dir
-            .join(PARTITION_DIR)
-            .exists()
-            .then(load_metadata)
-            .transpose();
-        let past = load_result.unwrap_or_else(|why| {
+        let load_metadata = || past::load(&Origin::Files(dir.clone()), None);
+        let load_result = dir.join(PARTITION_DIR).exists().then(load_metadata);
+        let past = load_result.transpose().unwrap_or_else(|why| {
             report::note(&format!(
                 "cannot read the node's current metadata log to compare it with the new one: {why}"
             ));
@@ -403,13 +392,11 @@ impl<'a> TargetNode<'a> {
         controllers.sort();
         let controller_ports = controllers.into_iter().map(|(id, address)| (address, id));
 
+        let cluster_id = folder.meta_properties.cluster_id.as_deref();
         let search = RunningNodeSearch {
             config: self.config,
             new_quorum: NewQuorum {
-                cluster_id: verified::cluster_id(
-                    folder.meta_properties.cluster_id.as_deref(),
-                    None,
-                )?,
+                cluster_id: verified::cluster_id(cluster_id, None)?,
                 initial_snapshot_id: folder.log_origin.initial_snapshot_id,
             },
             controller_ports: controller_ports.collect(),
@@ -466,24 +453,20 @@ impl<'a> TargetNode<'a> {
             format!("{dir} has the new log.")
         }];
         let saved_logs = list(saved_paths.logs.iter().map(|path| path.display()));
-        lines.extend(match saved_paths.logs.len() {
-            0 => None,
-            1 => Some(format!("The old log is in {saved_logs}.")),
-            _ => Some(format!(
+        match saved_paths.logs.len() {
+            0 => {}
+            1 => lines.push(format!("The old log is in {saved_logs}.")),
+            _ => lines.push(format!(
                 "The old log and the leftovers of an interrupted run are in {saved_logs}."
             )),
-        });
-        lines.extend(
-            replacement
-                .new_config
-                .map(|_| match saved_paths.config_copy {
-                    Some(old) => format!(
-                        "{config_name} has the new config. The old one is saved as {}.",
-                        old.display()
-                    ),
-                    None => format!("{config_name} has the new config."),
-                }),
-        );
+        }
+        if replacement.new_config.is_some() {
+            let mut line = format!("{config_name} has the new config.");
+            if let Some(old) = saved_paths.config_copy {
+                line += &format!(" The old one is saved as {}.", old.display());
+            }
+            lines.push(line);
+        }
         Ok(lines)
     }
 }

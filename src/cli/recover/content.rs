@@ -1,5 +1,6 @@
 //! What a recovery keeps, loses and writes.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use kraftd_core::image::gap::EpochBump;
@@ -8,7 +9,7 @@ use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
 use kraftd_shell::storage::formats::origin_file::LogOrigin;
 
-use crate::cli::verified::{self, Phase};
+use crate::cli::{past, verified};
 use crate::observer::history::change::Change;
 use crate::observer::history::diff::Changes;
 use crate::observer::source::past::Past;
@@ -52,6 +53,10 @@ pub(crate) const fn last_record_position(copy: &Past) -> OffsetAndEpoch {
     }
 }
 
+pub(crate) fn voter_ids(quorum: &Quorum) -> BTreeSet<NodeId> {
+    quorum.voters.iter().map(|voter| voter.key.id).collect()
+}
+
 /// Whether it is a loss if the new log lacks this change. Controllers register again in a new
 /// quorum, and the producer ids skip ahead, so those changes do not count.
 pub(crate) const fn counts_as_loss(change: &Change) -> bool {
@@ -60,7 +65,7 @@ pub(crate) const fn counts_as_loss(change: &Change) -> bool {
 
 impl NewQuorumPlan {
     /// Writes and verifies the directories of all voters.
-    pub(crate) fn write(&self, phase: Phase) -> anyhow::Result<()> {
+    pub(crate) fn write(&self) -> anyhow::Result<()> {
         let content = NewLogDirectory {
             snapshot_id: self.log_start,
             time: self.now,
@@ -73,10 +78,8 @@ impl NewQuorumPlan {
                     .is_some_and(|(_, changes)| changes.any(counts_as_loss)),
             }),
             emit_records: &|sink| {
-                self.epoch_bump.emit(
-                    &self.kept_metadata.image,
-                    &mut verified::with_progress(&self.kept_metadata, sink, phase),
-                )
+                let mut sink = verified::with_progress(&self.kept_metadata, sink);
+                self.epoch_bump.emit(&self.kept_metadata.image, &mut sink)
             },
         };
 
@@ -85,7 +88,7 @@ impl NewQuorumPlan {
             let dir = self.directory(key.id);
             let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
             content.write(&dir, &identity)?;
-            verified::check(&dir, phase)?;
+            verified::check(&dir)?;
         }
         Ok(())
     }
@@ -106,11 +109,7 @@ impl NewQuorumPlan {
         self.source_node.filter(|id| {
             matches!(&self.old_quorum.voters[..], [only] if only.key.id == *id)
                 && self.kept_metadata.image.broker(*id).is_some()
-                && self
-                    .new_quorum
-                    .voters
-                    .iter()
-                    .all(|voter| voter.key.id != *id)
+                && !voter_ids(&self.new_quorum).contains(id)
                 && !self.kept_metadata.lacks_records
                 && self.lost_changes().is_none()
         })
@@ -120,11 +119,7 @@ impl NewQuorumPlan {
     /// metadata that is kept, returns that copy's path and the changes that only it has.
     pub(crate) fn lost_changes(&self) -> Option<(&Path, Changes<'_>)> {
         let (path, compared_copy) = self.newest_compared_copy.as_ref()?;
-        let changes = Changes {
-            before: (&self.kept_metadata.image, self.kept_metadata.provenance),
-            after: (&compared_copy.image, compared_copy.provenance),
-            show_secrets: false,
-        };
+        let changes = past::changes(&self.kept_metadata, compared_copy);
         (recency(compared_copy) > recency(&self.kept_metadata)).then_some((path, changes))
     }
 }

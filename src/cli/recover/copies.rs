@@ -1,21 +1,20 @@
 //! The log directories from which `kraftd move` takes the metadata. Unlike a recovery, a move must
 //! lose nothing, so it needs evidence that one of these copies has all committed records.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use kraftd_core::types::format::{form, list};
 use kraftd_core::types::{Offset, PortState, ReplicaKey, majority};
+use kraftd_shell::server::brokers::port_states;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::fs::lock;
 use kraftd_shell::storage::listing::Location;
 
-use super::content::{NewQuorumPlan, recency};
+use super::content::{NewQuorumPlan, recency, voter_ids};
 use super::ports;
-use crate::cli::progress::phase;
-use crate::cli::report;
+use crate::cli::{network, past, report};
 use crate::observer::source::origin::Origin;
 use crate::observer::tree::iso_time;
 
@@ -39,12 +38,11 @@ pub(super) fn read(
     let mut newest_copy = None;
     for path in paths {
         let owner = read_owner(path, allows_running)?;
-        let metadata = Origin::Files(path.clone()).load(None, &mut phase("Reading"))?;
-        let committed = metadata.provenance.committed;
+        let metadata = past::load(&Origin::Files(path.clone()), None)?;
         copies.push(LogCopy {
             path,
             owner,
-            last_committed_offset: committed,
+            last_committed_offset: metadata.provenance.committed,
         });
         newest_copy = newest_copy.max(Some((recency(&metadata), path)));
     }
@@ -145,9 +143,10 @@ pub(super) fn check_stopped(plan: &NewQuorumPlan) -> anyhow::Result<()> {
     let registered_ports = ports::of_brokers(image).chain(controller_ports);
 
     // A node counts as stopped once one of its ports refuses the connection.
-    let mut unverified_ids = BTreeSet::from_iter(voters.iter().map(|voter| voter.key.id));
+    let mut unverified_ids = voter_ids(&plan.old_quorum);
     unverified_ids.extend(image.brokers().keys());
-    for (id, address, state) in ports::probe(registered_ports.chain(ports::of_voters(voters)))? {
+    let all_ports = registered_ports.chain(ports::of_voters(voters)).collect();
+    for (id, address, state) in network::block_on(port_states(all_ports))? {
         match state {
             PortState::Accepts => {
                 bail!(

@@ -14,10 +14,8 @@ use kraftd_shell::storage::formats::origin_file::LogOrigin;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
 use super::content::{counts_as_loss, last_record_position};
-use crate::cli::progress::phase;
-use crate::cli::verified;
+use crate::cli::{past, verified};
 use crate::observer::history::change::Change;
-use crate::observer::history::diff::Changes;
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::{At, Past, Target};
 use crate::observer::tree::iso_time;
@@ -52,10 +50,10 @@ impl<'a> Folder<'a> {
                  NEW_DIR/node-11"
             );
         };
-        verified::check(path, phase).with_context(|| name.to_string())?;
+        verified::check(path).with_context(|| name.to_string())?;
 
         let origin = Origin::Files(path.into());
-        let past = origin.load(None, &mut phase("Reading"))?;
+        let past = past::load(&origin, None)?;
         if !is_log_untouched(&past, run) {
             bail!(
                 "a node has run on {name} and changed it: pass an unmodified copy of the \
@@ -159,18 +157,10 @@ fn has_changed(
     is_relevant: impl Fn(&Change) -> bool,
 ) -> bool {
     let load_target = Some(At(Target::Offset(baseline.offset)));
-    let baseline_metadata = match Origin::Files(dir.into()).load(load_target, &mut phase("Reading"))
-    {
+    match past::load(&Origin::Files(dir.into()), load_target) {
         Ok(baseline_metadata) if last_record_position(&baseline_metadata) == baseline => {
-            baseline_metadata
+            past::changes(&baseline_metadata, current_metadata).any(is_relevant)
         }
-        _ => return true,
-    };
-
-    let changes = Changes {
-        before: (&baseline_metadata.image, baseline_metadata.provenance),
-        after: (&current_metadata.image, current_metadata.provenance),
-        show_secrets: false,
-    };
-    changes.any(is_relevant)
+        _ => true,
+    }
 }

@@ -87,10 +87,8 @@ impl Losses {
             (&self.reassigned_partitions, "reassigned"),
         ] {
             for (topic, number) in topics {
-                lines.push(format!(
-                    "topic {topic}: {} {verb}",
-                    count(*number, "partition")
-                ));
+                let partitions = count(*number, "partition");
+                lines.push(format!("topic {topic}: {partitions} {verb}"));
             }
         }
         if lines.is_empty() {
@@ -113,10 +111,7 @@ impl Losses {
         for line in &lines {
             writeln!(out, "  {}", OneLine(line))?;
         }
-        writeln!(
-            out,
-            "{} in all; --json lists each one.",
-            count(self.total, "change")
-        )
+        let total = count(self.total, "change");
+        writeln!(out, "{total} in all; --json lists each one.")
     }
 }

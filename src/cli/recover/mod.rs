@@ -22,7 +22,6 @@ use std::process::ExitCode;
 use clap::Args;
 
 use self::plan::{RecoveryRequest, check_target, plan_new_quorum};
-use super::progress::phase;
 use super::{path, report};
 use crate::observer::source::origin::Origin;
 
@@ -74,7 +73,7 @@ pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
             is_dry_run: args.dry_run,
         })?;
         if !args.dry_run {
-            plan.write(phase)?;
+            plan.write()?;
         }
         anyhow::Ok(plan)
     })?;

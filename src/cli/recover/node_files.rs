@@ -17,7 +17,7 @@ use kraftd_shell::storage::backup::rebuild::Quorum;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::listing::PARTITION_DIR;
 
-use super::content::NewQuorumPlan;
+use super::content::{NewQuorumPlan, voter_ids};
 use super::copies::LogCopy;
 use super::folder::CONFIG_FILE_NAME;
 use super::ports;
@@ -55,11 +55,8 @@ pub(super) fn current_quorum(files: &Files) -> Quorum {
     let mut voters = BTreeMap::new();
     let mut is_static = false;
     for (id, file) in files.iter().filter(|(_, file)| file.is_controller()) {
-        let listener = file
-            .controller_listeners()
-            .into_iter()
-            .next()
-            .unwrap_or_default();
+        let mut listeners = file.controller_listeners().into_iter();
+        let listener = listeners.next().unwrap_or_default();
 
         // A controller's file gives its own address. In a static quorum, it also lists all other
         // voters.
@@ -102,30 +99,19 @@ impl<'a> NewConfigFiles<'a> {
         overrides: &[Override],
     ) -> anyhow::Result<Self> {
         let image = &plan.kept_metadata.image;
-        let is_voter = |id: NodeId| {
-            plan.new_quorum
-                .voters
-                .iter()
-                .any(|voter| voter.key.id == id)
-        };
+        let old_voter_ids = voter_ids(&plan.old_quorum);
+        let new_voter_ids = voter_ids(&plan.new_quorum);
 
         // A new voter's config is derived from an old voter's file, and also from its own file if
         // it is a broker. So check that those files were passed.
         let mut brokers_without_file = Vec::from_iter(image.brokers().keys().copied());
         brokers_without_file.retain(|id| !old_files.get(id).is_some_and(NodeFile::is_broker));
-        if let Some(id) = brokers_without_file.iter().find(|id| is_voter(**id)) {
+        let is_new_voter = |id: &&NodeId| new_voter_ids.contains(id);
+        if let Some(id) = brokers_without_file.iter().find(is_new_voter) {
             bail!("voter {id} is a broker: also pass its server.properties with --config");
         }
-        let was_voter = |id: &NodeId| {
-            plan.old_quorum
-                .voters
-                .iter()
-                .any(|voter| voter.key.id == *id)
-        };
-        if !old_files
-            .iter()
-            .any(|(id, file)| file.is_controller() && was_voter(id))
-        {
+        let mut files = old_files.iter();
+        if !files.any(|(id, file)| file.is_controller() && old_voter_ids.contains(id)) {
             bail!(
                 "no file in --config belongs to an old voter: pass the current server.properties \
                  of all nodes"
@@ -133,11 +119,8 @@ impl<'a> NewConfigFiles<'a> {
         }
 
         let new_files = Self::derive(old_files, &plan.new_quorum, overrides)?;
-        for node in new_files
-            .nodes
-            .iter()
-            .filter(|node| node.file.is_controller())
-        {
+        let nodes = new_files.nodes.iter();
+        for node in nodes.filter(|node| node.file.is_controller()) {
             let warning = runtime::check_authorizer(image, node.file.get(AUTHORIZER))
                 .map_err(|why| anyhow!("node {}: {why:#}. Use --override for that", node.id))?;
             if let Some(warning) = warning {
@@ -232,28 +215,21 @@ impl<'a> NewConfigFiles<'a> {
         plan: &NewQuorumPlan,
         copies: &[LogCopy<'_>],
     ) -> anyhow::Result<()> {
-        let first_voter = plan
-            .new_quorum
-            .voters
-            .first()
-            .context("the quorum has no voter")?;
+        let voters = &plan.new_quorum.voters;
+        let first_voter = voters.first().context("the quorum has no voter")?;
         let new_log_dir = plan.directory(first_voter.key.id).join(PARTITION_DIR);
         for node in self.nodes.iter().filter(|node| !node.file.is_controller()) {
             let dir = plan.directory(node.id);
             copy_log(&new_log_dir, &dir.join(PARTITION_DIR), None)?;
 
             // The broker keeps its directory id, if its directory was passed.
-            let broker_key = copies
-                .iter()
-                .map(|copy| copy.owner)
-                .find(|key| key.id == node.id);
+            let own_copy = copies.iter().find(|copy| copy.owner.id == node.id);
+            let directory_id = own_copy.map(|copy| copy.owner.directory);
             let identity = MetaProperties {
                 version: 1,
                 cluster_id: Some(plan.cluster_id.clone()),
                 node_id: Some(node.id),
-                directory_id: broker_key
-                    .map(|key| key.directory)
-                    .filter(|id| !id.is_nil()),
+                directory_id: directory_id.filter(|id| !id.is_nil()),
             };
             identity.write(&dir.join(META_PROPERTIES_FILE))?;
         }
@@ -267,12 +243,8 @@ impl<'a> NewConfigFiles<'a> {
             let voter_file = node.voter.filter(|voter| voter.path != node.base.path);
             let source_files = [Some(node.base), voter_file].into_iter().flatten();
             let paths = Vec::from_iter(source_files.map(|file| file.path.display().to_string()));
-            writeln!(
-                out,
-                "Node {}, from {}:",
-                node.id,
-                OneLine(&paths.join(" and "))
-            )?;
+            let paths = paths.join(" and ");
+            writeln!(out, "Node {}, from {}:", node.id, OneLine(&paths))?;
 
             for change in node.changes() {
                 writeln!(out, "  {}", OneLine(&change))?;
@@ -324,12 +296,7 @@ impl<'a> NewConfigFiles<'a> {
     /// The closing message for the operator, which says whether the nodes can start with the new
     /// files.
     pub(super) fn verdict(&self) -> String {
-        let mut voters_without_file = Vec::from_iter(
-            current_quorum(self.old_files)
-                .voters
-                .iter()
-                .map(|voter| voter.key.id),
-        );
+        let mut voters_without_file = voter_ids(&current_quorum(self.old_files));
         voters_without_file.retain(|id| !self.old_files.contains_key(id));
 
         let failing_nodes = self

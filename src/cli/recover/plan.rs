@@ -16,10 +16,8 @@ use kraftd_shell::storage::named::NamedPath;
 
 use super::content::{NewQuorumPlan, recency};
 use super::voters::VoterArgs;
-use crate::cli::past::Past;
-use crate::cli::progress::phase;
-use crate::cli::report;
-use crate::cli::verified;
+use crate::cli::past::{self, Past};
+use crate::cli::{report, verified};
 use crate::observer::source::origin::Origin;
 use crate::observer::tree::iso_time;
 
@@ -82,7 +80,7 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     };
     let checkpoint = request.checkpoint.map(|path| Origin::Files(path.into()));
     let origin = checkpoint.as_ref().unwrap_or(&source);
-    let mut kept_metadata = load(origin)?;
+    let mut kept_metadata = past::load(origin, None)?;
     let old_quorum = verified::quorum(origin, &kept_metadata)?;
 
     // A checkpoint has no cluster id, so the id comes from the source or from `--cluster-id`.
@@ -91,18 +89,14 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     let (source_cluster_id, source_node_id) =
         identity.map_or((None, None), |meta| (meta.cluster_id, meta.node_id));
     let cluster_id = verified::cluster_id(source_cluster_id.as_deref(), request.cluster_id)?;
-    check_cluster(
-        request.checkpoint.unwrap_or(source_name),
-        &kept_metadata,
-        &cluster_id,
-    )?;
+    check_cluster(origin.name(), &kept_metadata, &cluster_id)?;
     let voters = request.voters.new_voters(&old_quorum)?;
 
     let mut compared_paths = request.compared_paths.to_vec();
     compared_paths.retain(|copy| copy != source_name);
     // `--from` drops the later records of the source, so the source is one more copy to compare.
     if request.checkpoint.is_some() {
-        if load(&source).is_ok_and(|past| is_complete(&past)) {
+        if past::load(&source, None).is_ok_and(|past| is_complete(&past)) {
             compared_paths.push(source_name.to_owned());
         } else {
             report::note("SOURCE is empty or lacks records, so it cannot show what --from loses");
@@ -111,15 +105,15 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     let newest_copy = read_newest_copy(&compared_paths, &cluster_id)?;
 
     // The new log must start beyond the offsets and epochs of all known copies.
-    let mut last_record = kept_metadata.provenance;
+    let last_record = kept_metadata.provenance;
     let compared_last_record = newest_copy
         .as_ref()
         .map_or(last_record, |(_, past)| past.provenance);
-    last_record.offset = last_record.offset.max(compared_last_record.offset);
-    last_record.epoch = last_record
-        .epoch
-        .max(compared_last_record.epoch)
-        .max(old_quorum.epoch);
+    let last_epoch = last_record.epoch.max(compared_last_record.epoch);
+    let known_end = OffsetAndEpoch {
+        offset: last_record.offset.max(compared_last_record.offset),
+        epoch: last_epoch.max(old_quorum.epoch),
+    };
 
     // Offset and epoch jump ahead in proportion to the time since the last record. Limit that time,
     // in case the clock is wrong.
@@ -137,12 +131,8 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     let is_from_log_dir = request.checkpoint.is_none() && source_name.is_dir();
     let gap = EpochBump::between(last_record.time, capped_now);
     Ok(NewQuorumPlan {
-        log_start: EpochBump::between(newest_record_time, capped_now).snapshot_id_after(
-            OffsetAndEpoch {
-                offset: last_record.offset,
-                epoch: last_record.epoch,
-            },
-        )?,
+        log_start: EpochBump::between(newest_record_time, capped_now)
+            .snapshot_id_after(known_end)?,
         new_quorum: Quorum {
             voters,
             ..old_quorum
@@ -163,10 +153,6 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     })
 }
 
-fn load(origin: &Origin) -> anyhow::Result<Past> {
-    Ok(origin.load(None, &mut phase("Reading"))?)
-}
-
 fn is_complete(copy: &Past) -> bool {
     !copy.lacks_records && copy.provenance.offset.0 >= 0
 }
@@ -179,7 +165,7 @@ fn read_newest_copy(
 ) -> anyhow::Result<Option<(PathBuf, Past)>> {
     let mut newest = None;
     for path in paths {
-        let metadata = load(&Origin::Files(path.clone()))?;
+        let metadata = past::load(&Origin::Files(path.clone()), None)?;
         check_cluster(path, &metadata, cluster_id)?;
         if !is_complete(&metadata) {
             metadata.notes.iter().for_each(|note| report::note(note));
@@ -201,13 +187,11 @@ fn read_newest_copy(
 }
 
 fn check_cluster(path: &Path, metadata: &Past, cluster_id: &str) -> anyhow::Result<()> {
-    match &metadata.cluster {
-        Some(other_id) if other_id != cluster_id => {
-            bail!(
-                "{} belongs to cluster {other_id}, not to {cluster_id}",
-                path.display()
-            )
-        }
-        _ => Ok(()),
+    if let Some(other_id) = &metadata.cluster
+        && other_id != cluster_id
+    {
+        let name = path.display();
+        bail!("{name} belongs to cluster {other_id}, not to {cluster_id}");
     }
+    Ok(())
 }

@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use kraftd_core::image::{Endpoint, Image};
 use kraftd_core::keys::split_list;
 use kraftd_core::raft::VoterNode;
-use kraftd_core::types::{NodeId, PortState};
-use kraftd_shell::client::brokers::port_states;
+use kraftd_core::types::NodeId;
 use kraftd_shell::config::moved::{NodeFile, SERVERS};
 use kraftd_shell::config::voters::parse_servers;
 use kraftd_shell::config::{HostPort, SecurityProtocol};
 
-use crate::cli::network;
+use crate::cli::network::address_of;
 
 /// An address at which a node listens, with the node's id.
 pub(super) type NodeAddress = (NodeId, HostPort);
@@ -28,11 +27,8 @@ pub(super) fn of_registration(
     id: NodeId,
     endpoints: &[Endpoint],
 ) -> impl Iterator<Item = NodeAddress> {
-    endpoints.iter().map(move |endpoint| {
-        let host = endpoint.host.clone();
-        let port = endpoint.port;
-        (id, HostPort { host, port })
-    })
+    let addresses = endpoints.iter().map(address_of);
+    addresses.map(move |address| (id, address))
 }
 
 pub(super) fn of_brokers(image: &Image) -> impl Iterator<Item = NodeAddress> {
@@ -52,16 +48,12 @@ pub(super) fn broker_listeners(images: &[&Image]) -> BTreeMap<HostPort, BrokerPo
     let mut listeners = BTreeMap::new();
     for broker in images.iter().flat_map(|image| image.brokers().values()) {
         for endpoint in &broker.endpoints {
-            let address = HostPort {
-                host: endpoint.host.clone(),
-                port: endpoint.port,
-            };
             let port = BrokerPort {
                 broker: broker.id,
                 listener: endpoint.name.clone(),
                 is_plaintext: endpoint.security_protocol == SecurityProtocol::Plaintext.id(),
             };
-            listeners.insert(address, port);
+            listeners.insert(address_of(endpoint), port);
         }
     }
     listeners
@@ -101,11 +93,4 @@ pub(super) fn of_config(config: &NodeFile) -> impl Iterator<Item = NodeAddress> 
     let servers = servers.unwrap_or_default().into_iter();
     let servers = servers.map(|address| (NodeId::NONE, address));
     servers.chain(config.static_voters())
-}
-
-/// Tries to connect to each address, and returns whether it accepts, refuses or stays silent.
-pub(super) fn probe(
-    ports: impl Iterator<Item = NodeAddress>,
-) -> anyhow::Result<Vec<(NodeId, HostPort, PortState)>> {
-    Ok(network::block_on(port_states(ports.collect()))?)
 }

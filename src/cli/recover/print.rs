@@ -5,13 +5,13 @@ use std::io::{self, Write};
 
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::format::{self, form};
-use kraftd_core::types::{NodeId, OneLine};
+use kraftd_core::types::{NodeId, OffsetAndEpoch, OneLine};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::config::moved::{SERVERS, VOTERS};
 use kraftd_shell::storage::backup::rebuild::Quorum;
 use serde_json::json;
 
-use super::content::NewQuorumPlan;
+use super::content::{NewQuorumPlan, voter_ids};
 use super::losses::Losses;
 use crate::cli::verified;
 use crate::observer::tree::iso_time;
@@ -34,41 +34,31 @@ fn voter_list(quorum: &Quorum) -> String {
     Vec::from_iter(quorum.voters.iter().map(format_voter)).join(",")
 }
 
+/// Prints one line of the table of facts.
+pub(super) fn print_fact(out: &mut dyn Write, label: &str, value: &str) -> io::Result<()> {
+    writeln!(out, "{label:<12}{}", OneLine(value))
+}
+
 impl NewQuorumPlan {
     /// Prints the cluster id, the metadata that is kept, the old and new voters, and the new
     /// directories. This part is common to the reports of `recover` and `move`.
     pub(super) fn print_facts(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(out, "Cluster:    {}", OneLine(&self.cluster_id))?;
-        writeln!(
-            out,
-            "Kept:       up to {}",
-            verified::summary(&self.kept_metadata)
-        )?;
+        print_fact(out, "Cluster:", &self.cluster_id)?;
+        let summary = verified::summary(&self.kept_metadata);
+        print_fact(out, "Kept:", &format!("up to {summary}"))?;
         for note in &self.kept_metadata.notes {
-            writeln!(out, "Note:       {}", OneLine(note))?;
+            print_fact(out, "Note:", note)?;
         }
-        writeln!(
-            out,
-            "Old voters: {}",
-            OneLine(&voter_list(&self.old_quorum))
-        )?;
-        writeln!(
-            out,
-            "New voters: {}",
-            OneLine(&voter_list(&self.new_quorum))
-        )?;
-        writeln!(
-            out,
-            "New log:    from offset {}, epoch {}",
-            self.log_start.offset, self.log_start.epoch
-        )?;
-        for voter in &self.new_quorum.voters {
-            writeln!(
-                out,
-                "Directory:  {} for node {}",
-                OneLine(&self.directory(voter.key.id).to_string_lossy()),
-                voter.key.id
-            )?;
+
+        print_fact(out, "Old voters:", &voter_list(&self.old_quorum))?;
+        print_fact(out, "New voters:", &voter_list(&self.new_quorum))?;
+
+        let OffsetAndEpoch { offset, epoch } = self.log_start;
+        let start = format!("from offset {offset}, epoch {epoch}");
+        print_fact(out, "New log:", &start)?;
+        for id in self.new_quorum.voters.iter().map(|voter| voter.key.id) {
+            let place = format!("{} for node {id}", self.directory(id).display());
+            print_fact(out, "Directory:", &place)?;
         }
         Ok(())
     }
@@ -81,23 +71,18 @@ impl NewQuorumPlan {
     }
 
     fn print_losses(&self, out: &mut dyn Write) -> io::Result<()> {
-        let last_record = self.kept_metadata.provenance;
+        let offset = self.kept_metadata.provenance.offset;
+        let time = iso_time(self.kept_metadata.provenance.time);
         if let Some(id) = self.combined_node() {
             return writeln!(
                 out,
                 "This moves the controller out of node {id}, which was the only voter.\n\
-                 All metadata is kept if that node has not run since {}.\n\
-                 Do not use an older copy of its directory: brokers would discard newer topics.",
-                iso_time(last_record.time)
+                 All metadata is kept if that node has not run since {time}.\n\
+                 Do not use an older copy of its directory: brokers would discard newer topics."
             );
         }
 
-        let time = iso_time(last_record.time);
-        writeln!(
-            out,
-            "Every change after offset {} ({time}) is lost.",
-            last_record.offset
-        )?;
+        writeln!(out, "Every change after offset {offset} ({time}) is lost.")?;
         match self.lost_changes() {
             Some((path, changes)) => {
                 let path = path.display();
@@ -198,8 +183,6 @@ impl NewQuorumPlan {
     /// The steps for the operator if the folders have no `server.properties`, so that each node's
     /// file must be edited by hand.
     pub(super) fn manual_steps(&self) -> Vec<String> {
-        let voter_ids =
-            |quorum: &Quorum| BTreeSet::from_iter(quorum.voters.iter().map(|voter| voter.key.id));
         let old_voter_ids = voter_ids(&self.old_quorum);
         let new_voter_ids = voter_ids(&self.new_quorum);
         let broker_ids = BTreeSet::from_iter(self.kept_metadata.image.brokers().keys().copied());

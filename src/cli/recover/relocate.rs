@@ -6,7 +6,6 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
-use kraftd_core::types::OneLine;
 use kraftd_core::types::format::list;
 use kraftd_shell::config::moved::{Files, Override};
 
@@ -14,9 +13,8 @@ use super::content::NewQuorumPlan;
 use super::copies::{self, LogCopy};
 use super::node_files::{self, NewConfigFiles};
 use super::plan::{RecoveryRequest, check_target, plan_new_quorum};
-use super::print::{START_NODES_INSTRUCTION, print_steps};
+use super::print::{START_NODES_INSTRUCTION, print_fact, print_steps};
 use super::voters::VoterArgs;
-use crate::cli::progress::phase;
 use crate::cli::{path, report};
 use crate::observer::tree::iso_time;
 
@@ -70,11 +68,8 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
         let new_files = NewConfigFiles::derive(&old_files, &quorum, &overrides)?;
         return Ok(report::print_lines(|out| {
             new_files.print(out)?;
-            writeln!(
-                out,
-                "\nDry run: nothing was written. {}",
-                new_files.verdict()
-            )
+            let verdict = new_files.verdict();
+            writeln!(out, "\nDry run: nothing was written. {verdict}")
         }));
     }
 
@@ -107,7 +102,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
         if let Some(new_files) = &new_files {
             new_files.write(&plan)?;
         }
-        plan.write(phase)?;
+        plan.write()?;
         if let Some(new_files) = &new_files {
             new_files.copy_logs(&plan, &copies)?;
         }
@@ -126,12 +121,8 @@ fn keep_directory_ids(
 ) -> anyhow::Result<()> {
     let image = &plan.kept_metadata.image;
     let mut brokers_without_directory_id = Vec::new();
-    for key in plan
-        .new_quorum
-        .voters
-        .iter_mut()
-        .map(|voter| &mut voter.key)
-    {
+    for voter in &mut plan.new_quorum.voters {
+        let key = &mut voter.key;
         if image.broker(key.id).is_none() {
             continue;
         }
@@ -168,11 +159,8 @@ fn print(
     is_dry_run: bool,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    writeln!(
-        out,
-        "Source:     {}, the most complete copy",
-        OneLine(&source.to_string_lossy())
-    )?;
+    let source = format!("{}, the most complete copy", source.display());
+    print_fact(out, "Source:", &source)?;
     plan.print_facts(out)?;
     if let Some(new_files) = new_files {
         writeln!(out)?;
