@@ -113,12 +113,14 @@ impl ResourceArgs {
     }
 }
 
+/// Reads the cluster's metadata. Fails if its ACLs are hidden from this principal.
 fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
     let wanted = Wanted {
         history: true,
         ..Wanted::default()
     };
     let seen = Collector::new(source, wanted).observe_metadata()?;
+
     if seen.doubts().contains(&Doubt::HiddenAcls) {
         let silence = || {
             FailureKind::Unreachable
@@ -128,6 +130,7 @@ fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
         let need = "Listing the ACLs through a broker requires DESCRIBE on the cluster";
         return Err(failure.kind.with(format!("{need}. {failure}")).into());
     }
+
     if seen.position().is_none() {
         report::note(
             "the ACLs were read from a broker, so their ids and creation times are unknown",
@@ -145,15 +148,16 @@ pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
         has_principal: args.principal.is_some(),
         resources: args.resource.resources(),
     };
-    let mut also = intent.permissions().unwrap_or_else(|why| {
+    let mut permissions = intent.permissions().unwrap_or_else(|why| {
         clap::Error::raw(ErrorKind::ArgumentConflict, format!("{why}\n")).exit()
     });
-    let (operation, resource) = also.remove(0);
+    // A producer or a consumer needs several permissions.
+    let (operation, resource) = permissions.remove(0);
     let question = Question {
         principal: args.principal.clone(),
         operation,
         resource,
-        further_permissions: also,
+        further_permissions: permissions,
         host: args.host,
         super_users: args.super_users.clone(),
         allows_without_acl: args.allow_if_no_acl,

@@ -94,6 +94,7 @@ pub(super) fn run(args: &CanStopArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
+/// The answer "Unknown". `is_final` means that waiting cannot change it.
 fn unknown(is_final: bool, lines: Vec<String>) -> Answer {
     let mut answer = Answer::unknown(lines);
     answer.is_final = is_final;
@@ -147,7 +148,7 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
 }
 
 /// Adds the sick brokers and the progress that the leader does not report.
-fn watch(
+fn watch_brokers(
     collector: &mut Collector<'_>,
     seen: Observation,
     question: Question<'_>,
@@ -155,6 +156,8 @@ fn watch(
     if collector.remote.brokers()?.is_none() {
         return Ok(seen);
     }
+
+    // The preliminary answer decides which measurements are needed.
     let answer = seen.can_stop(question)?;
     let facts = &seen.cluster;
     let lacks = |is_known| !facts.all_active_brokers_satisfy(seen.image(), is_known);
@@ -167,6 +170,7 @@ fn watch(
     collector.watch(seen, &extent)
 }
 
+/// Looks at the cluster once, and answers the question.
 fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, Failure> {
     let question = Question {
         nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
@@ -175,21 +179,28 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
         min_isr: None,
         lists_all: args.all,
     };
+
+    // With `--wait`, a bootstrap broker that is down is no error: the next attempt tries it again.
     if args.wait.is_some() && collector.remote.awaits_broker() {
         let failure = collector.remote.broker_failure();
         let lines = failure.map(|why| format!("{why}."));
         collector.remote.forget_broker_failure();
         return Ok(Answer::unknown(Vec::from_iter(lines)));
     }
+
     let seen = observe(collector)?;
     if let Some(answer) = without_forecast(&seen) {
         return Ok(answer);
     }
-    let mut seen = watch(collector, seen, question)?;
+
+    // A long watch reads the cluster again, so the new observation needs the same check.
+    let mut seen = watch_brokers(collector, seen, question)?;
     let answer = without_forecast(&seen).map_or_else(|| seen.can_stop(question), Ok)?;
     if answer.reply != Reply::Yes {
         return Ok(answer);
     }
+
+    // A yes is unproven if nobody could look for slow or stuck brokers.
     if let Some(failure) = collector.remote.broker_failure()
         && seen.cluster.quorum.needs_local_sampling(seen.image())
     {
@@ -203,6 +214,8 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
         answer.is_stuck = !answer.is_final;
         return Ok(answer);
     }
+
+    // A broker whose port is closed must not count as running, whatever the metadata says.
     let closed = super::network::block_on(closed_brokers(seen.image()))?;
     if closed.is_empty() {
         return Ok(answer);

@@ -121,6 +121,7 @@ fn print_json(
             "fix": finding.fix,
         })
     });
+
     let document = json!({
         "file": path.display().to_string(),
         "starts": starts,

@@ -50,7 +50,8 @@ pub(super) fn review(path: &Path, overrides: &[Override]) -> (Reviewed, Option<L
 pub(super) fn restart_with_keytab(wanted: Vec<(&str, String)>) {
     use std::os::unix::process::CommandExt as _;
 
-    let is_set = |(name, value): &(&str, String)| std::env::var(name).is_ok_and(|it| it == *value);
+    let is_set =
+        |(name, value): &(&str, String)| std::env::var(name).is_ok_and(|set| set == *value);
     if wanted.iter().all(is_set) {
         return;
     }

@@ -33,6 +33,7 @@ struct Format {
 pub(super) fn run(mut args: StartArgs) -> anyhow::Result<ExitCode> {
     // The metadata contains credentials.
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o027));
+
     let default = if Path::new(MOUNTED_FILE).exists() {
         MOUNTED_FILE
     } else {
@@ -49,8 +50,8 @@ pub(super) fn run(mut args: StartArgs) -> anyhow::Result<ExitCode> {
         prepare(&loaded.config, &file, &arguments)?;
     }
 
-    let level =
-        variable("KAFKA_LOG4J_ROOT_LOGLEVEL").map(|it| it.to_lowercase().replace("fatal", "error"));
+    let level = variable("KAFKA_LOG4J_ROOT_LOGLEVEL")
+        .map(|name| name.to_lowercase().replace("fatal", "error"));
     args.logs.log_level = args.logs.log_level.or(level);
     start::run(&args, &platform)
 }
@@ -82,13 +83,15 @@ fn read_variables(overrides: &[String]) -> anyhow::Result<Platform> {
 fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result<()> {
     let dir = &config.metadata_log_dir;
     presence::check_placement(dir, &config.log_dirs)?;
+
     let is_empty = match dir.read_dir() {
         Ok(mut entries) => entries.all(is_lost_and_found),
         Err(_) => !dir.exists(),
     };
-    let is_named = DIRECTORY_KEYS
+    let is_configured = DIRECTORY_KEYS
         .iter()
-        .any(|it| config.originals.contains_key(*it));
+        .any(|key| config.originals.contains_key(*key));
+
     let dir = dir.display();
     match (variable(FORMAT_OPTIONS).as_deref(), is_empty) {
         (Some("none"), false) => Ok(()),
@@ -97,7 +100,7 @@ fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result
              volume there. If the volume is lost, see \"Replace a voter\" in docs/guide/voters.md"
         ),
         // Each image has another default.
-        (_, true) if !is_named => bail!(
+        (_, true) if !is_configured => bail!(
             "KAFKA_LOG_DIRS is not set, and the default log directory {dir} is empty and would be \
              lost with the container: set KAFKA_LOG_DIRS to the volume's mount path, which is \
              /var/lib/kafka/data in this image and in cp-kafka"
@@ -108,11 +111,11 @@ fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result
 
 /// Whether the entry is `lost+found`, the folder of a new file system.
 fn is_lost_and_found(entry: std::io::Result<std::fs::DirEntry>) -> bool {
-    entry.is_ok_and(|it| it.file_name() == "lost+found")
+    entry.is_ok_and(|entry| entry.file_name() == "lost+found")
 }
 
 fn variable(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|it| !it.is_empty())
+    env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 fn format(file: &Path, overrides: &[String]) -> anyhow::Result<()> {
@@ -168,7 +171,9 @@ fn key(variable: &str) -> Option<String> {
     let is_for_java = name == "VERSION"
         || name
             .split('_')
-            .any(|it| matches!(it, "OPTS" | "LOG4J" | "JMX"));
+            .any(|word| matches!(word, "OPTS" | "LOG4J" | "JMX"));
+
+    // The image writes `.` as `_`, `_` as `__`, and `-` as `___`.
     let dotted = name.to_lowercase().replace('_', ".");
     (!is_for_java).then(|| dotted.replace("...", "-").replace("..", "_"))
 }

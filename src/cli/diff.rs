@@ -22,7 +22,7 @@ use crate::observer::tree::iso_time;
        kraftd diff SOURCE --bootstrap-controller HOST:PORT [OPTIONS]
        kraftd diff --bootstrap-controller HOST:PORT --from OFFSET|TIME [--to OFFSET|TIME]")]
 #[command(group = clap::ArgGroup::new("first").args(["source", "from"]).multiple(true))]
-#[command(mut_group("address", |it| it.requires("first").conflicts_with("other")))]
+#[command(mut_group("address", |group| group.requires("first").conflicts_with("other")))]
 pub(super) struct DiffArgs {
     /// A log directory, a __cluster_metadata-0 directory, a backup, a checkpoint or a segment.
     #[arg(value_name = "SOURCE", required_unless_present = "address")]
@@ -95,10 +95,11 @@ fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
     };
 
     let start = origin.read(|files| Ok::<_, Failure>(Start::read(files)))?;
-    let start = start.filter(|start| {
+    let is_after_from = |start: &Start| {
         from.is_some_and(|from| matches!(from.0, Target::Time(_)) && start.follows(from))
-    });
-    let start = start.ok_or(failure)?;
+    };
+    let start = start.filter(is_after_from).ok_or(failure)?;
+
     report::note(&format!(
         "--from is before the start of the history at {} (offset {}): comparing from there",
         iso_time(start.time),
@@ -116,6 +117,7 @@ fn print_notes(before: &Past, after: &Past) {
             "the sources belong to different clusters: the first is {one}, the second {other}"
         ));
     }
+
     let new = after.notes.iter();
     let new = new.filter(|note| !before.notes.contains(note));
     for note in before.notes.iter().chain(new) {

@@ -88,6 +88,7 @@ fn words(line: &str) -> Vec<&str> {
         }
         is_command ^= letter == '`';
     }
+
     words.push(&line[start..]);
     words
 }

@@ -65,10 +65,11 @@ fn stray_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
     if found.is_empty() {
         return Ok(Vec::new());
     }
+
     // The other findings say why the metadata cannot be read.
     let past = Origin::Files(path.into()).load(None, &mut |_, _| ()).ok();
-    let whole = past.filter(|past| !past.lacks_records);
-    let image = whole.as_ref().map(|past| &past.image);
+    let complete = past.filter(|past| !past.lacks_records);
+    let image = complete.as_ref().map(|past| &past.image);
     let findings =
         kraftd_diagnosis::checks::strays::findings(&found, image, EXAMPLES_MAX).into_iter();
     Ok(findings.map(|finding| note(path, &finding)).collect())
@@ -142,6 +143,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
             writeln!(out, "{}", OneLine(&finding.what))?;
         }
     }
+
     if report.omitted_findings > 0 {
         let omitted = report.omitted_findings;
         writeln!(out, "      and {omitted} more that are not listed")?;
@@ -163,6 +165,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         counted(report.checkpoints.len(), "checkpoint"),
         if report.in_use { ", in use" } else { "" },
     )?;
+
     let findings = report.findings.iter();
     let findings = findings.filter(|finding| finding.severity > Severity::Note);
     let findings = findings.count() as u64 + report.omitted_findings;
@@ -181,6 +184,7 @@ fn document(report: &Report) -> Value {
         .iter()
         .partition(|finding| finding.severity == Severity::Note);
     let rows = |findings: Vec<&Finding>| findings.into_iter().map(row).collect::<Vec<_>>();
+
     let log = &report.log;
     json!({
         "path": report.path.display().to_string(),
@@ -214,15 +218,15 @@ fn row(finding: &Finding) -> Value {
     })
 }
 
-fn checkpoint(it: &CheckedCheckpoint) -> Value {
+fn checkpoint(checked: &CheckedCheckpoint) -> Value {
     json!({
-        "file": it.path.display().to_string(),
-        "endOffset": it.id.offset.0,
-        "epoch": it.id.epoch.0,
-        "bytes": it.bytes,
-        "records": it.records,
-        "sound": it.is_intact,
-        "equalsLog": it.matches_log_state,
+        "file": checked.path.display().to_string(),
+        "endOffset": checked.id.offset.0,
+        "epoch": checked.id.epoch.0,
+        "bytes": checked.bytes,
+        "records": checked.records,
+        "sound": checked.is_intact,
+        "equalsLog": checked.matches_log_state,
     })
 }
 

@@ -82,8 +82,8 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
     let is_silent = Duration::from_millis(clock.now().instant.0) > EXAMINE_TIMEOUT;
     let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
     let tls = tls.flatten();
-    let examine = || network::block_on(Port::examine(&address, tls.as_ref(), EXAMINE_TIMEOUT)).ok();
-    let port = (!is_silent).then(examine);
+    let examine = Port::examine(&address, tls.as_ref(), EXAMINE_TIMEOUT);
+    let port = (!is_silent).then(|| network::block_on(examine).ok().flatten());
 
     let message = match port.flatten().and_then(|port| mismatch(&port, is_https)) {
         Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),

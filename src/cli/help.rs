@@ -59,6 +59,7 @@ fn text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error>
         ]
         .join("\n"));
     }
+
     let mut command = all;
     for name in words {
         command = match command.find_subcommand(name) {

@@ -87,10 +87,12 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
 
     let mut outcome = None;
     let write = |out: &mut dyn Write| {
-        outcome = Some(match (args.undo, args.json) {
-            (true, _) => report.undo(&remote, out)?,
-            (_, true) => report.json(out)?,
-            _ => report.lines(out)?,
+        outcome = Some(if args.undo {
+            report.undo(&remote, out)?
+        } else if args.json {
+            report.json(out)?
+        } else {
+            report.lines(out)?
         });
         Ok(())
     };
@@ -204,11 +206,12 @@ impl Report<'_> {
     }
 
     fn json(&self, out: &mut dyn Write) -> Outcome {
+        let is_wanted = |event: &&Event| self.filter.accepts(&event.change);
         let history = self.read(|events| {
-            let mut wanted = events.iter().filter(|it| self.filter.accepts(&it.change));
-            wanted.try_for_each(|it| writeln!(out, "{}", it.line()))
+            let mut wanted = events.iter().filter(is_wanted);
+            wanted.try_for_each(|event| writeln!(out, "{}", event.line()))
         })?;
-        Ok(history.inspect(|it| report::note(&self.start(it))))
+        Ok(history.inspect(|history| report::note(&self.start(history))))
     }
 
     fn lines(&self, out: &mut dyn Write) -> Outcome {
@@ -249,8 +252,9 @@ impl Report<'_> {
     fn undo(&self, remote: &Remote, out: &mut dyn Write) -> Outcome {
         let mut listed = Vec::new();
         let is_wanted =
-            |it: &Event| self.filter.accepts(&it.change) && undo::is_relevant(&it.change);
+            |event: &Event| self.filter.accepts(&event.change) && undo::is_relevant(&event.change);
         let history = self.read(|events| {
+            // One event beyond the limit is kept, to show that the limit is exceeded.
             let free = (UNDO_MAX + 1).saturating_sub(listed.len());
             listed.extend(events.into_iter().filter(is_wanted).take(free));
             Ok(())

@@ -65,6 +65,7 @@ pub(super) fn run(line: &[String]) -> anyhow::Result<ExitCode> {
         ));
         return Ok(hand_over());
     }
+
     let mut platform = Platform {
         greeting: Some(greeting(jvm::options())),
         ..Platform::default()
@@ -95,7 +96,7 @@ fn check_role(words: &[String]) -> anyhow::Result<()> {
     });
     let file = Path::new(&words[0]);
     // A pipe would be empty for the next reader.
-    if fs::metadata(file).is_ok_and(|it| !it.is_file()) {
+    if fs::metadata(file).is_ok_and(|found| !found.is_file()) {
         bail!("it is not a regular file");
     }
 
@@ -116,13 +117,15 @@ fn greeting(options: &Options) -> String {
         .agents()
         .filter(|(_, argument)| !exporter::is_exporter(argument));
     let agents = agents.map(|(jar, _)| jar);
-    let names = options.words().filter_map(|it| it.split('=').next());
+
+    let names = options.words().filter_map(|word| word.split('=').next());
     let names = names.filter(|name| match name.strip_prefix("-D") {
-        Some(name) => !HONOURED.iter().any(|it| name.starts_with(it)),
+        Some(name) => !HONOURED.iter().any(|start| name.starts_with(start)),
         None => name.starts_with('@') || name.starts_with("-agent"),
     });
+
     let mut dropped: Vec<_> = agents
-        .map(|it| format!("-javaagent:{}", quote(it)))
+        .map(|jar| format!("-javaagent:{}", quote(jar)))
         .collect();
     dropped.extend(names.map(quote));
     dropped.dedup();
@@ -149,18 +152,23 @@ fn hand_over() -> ExitCode {
 /// The command for the real JVM, in an environment that does not lead wrapper scripts or other
 /// copies of kraftd back to this program.
 fn real_java() -> anyhow::Result<Command> {
-    let identity = |it: Metadata| (it.dev(), it.ino());
+    let identity = |file: Metadata| (file.dev(), file.ino());
     let own = env::current_exe().and_then(fs::metadata).map(identity);
     let own = own.context("kraftd cannot find its own executable")?;
     let is_own =
-        |folder: &Path| fs::metadata(folder.join("java")).is_ok_and(|it| identity(it) == own);
-    let bin = |name| Some(Path::new(&env::var_os(name).filter(|it| !it.is_empty())?).join("bin"));
+        |folder: &Path| fs::metadata(folder.join("java")).is_ok_and(|java| identity(java) == own);
+    let bin = |variable| {
+        let home = env::var_os(variable).filter(|home| !home.is_empty())?;
+        Some(Path::new(&home).join("bin"))
+    };
+
+    // Without KRAFTD_JAVA_HOME, the real JVM is the first `java` in PATH that is not this program.
     let path = env::var_os("PATH").unwrap_or_default();
     let (removed, path): (Vec<PathBuf>, Vec<_>) =
-        env::split_paths(&path).partition(|it| is_own(it));
+        env::split_paths(&path).partition(|folder| is_own(folder));
     let has_java = |folder: &&PathBuf| {
         let file = fs::metadata(folder.join("java"));
-        folder.is_absolute() && file.is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0)
+        folder.is_absolute() && file.is_ok_and(|java| java.is_file() && java.mode() & 0o111 != 0)
     };
     let folder = match bin(REAL_HOME) {
         Some(folder) if is_own(&folder) => bail!("{REAL_HOME} points to kraftd, not to a JVM"),
@@ -172,20 +180,22 @@ fn real_java() -> anyhow::Result<Command> {
             )
         })?,
     };
+
     let depth = env::var(DEPTH)
         .ok()
-        .and_then(|it| it.parse().ok())
+        .and_then(|text| text.parse().ok())
         .unwrap_or(0_u32);
     if depth >= DEPTH_MAX {
         let folder = folder.display();
         bail!("{folder}/java leads back to kraftd: set {REAL_HOME} to the home of a JVM");
     }
+
     let mut java = Command::new(folder.join("java"));
     java.env(DEPTH, (depth + 1).to_string());
     if !removed.is_empty() {
         java.env("PATH", env::join_paths(path)?);
     }
-    if bin("JAVA_HOME").is_some_and(|it| is_own(&it)) {
+    if bin("JAVA_HOME").is_some_and(|folder| is_own(&folder)) {
         java.env_remove("JAVA_HOME");
     }
     Ok(java)

@@ -100,6 +100,8 @@ pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
             ..ClientOptions::default()
         })
     };
+    // If the controllers are hidden from this principal, the observer starts without their
+    // addresses.
     let (client, why_hidden) = match client_with(args.source.is_some()) {
         Err(failure) if failure.kind == FailureKind::Hidden => (client_with(true)?, Some(failure)),
         result => (result?, None),
@@ -152,6 +154,7 @@ pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// How the observer reaches the brokers. `is_awaited` means that none has responded yet.
 fn entrance(
     remote: &Remote,
     is_awaited: bool,
@@ -162,6 +165,7 @@ fn entrance(
     if !client.has_timeout {
         client.settings.request_timeout = BROKER_TIMEOUT;
     }
+
     Ok(Entrance {
         client,
         addresses: brokers

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use clap::Command;
+use clap::{Arg, Command};
 
 use super::fit::EXAMPLE;
 
@@ -53,21 +53,22 @@ pub(super) fn arrange(mut all: Command) -> Command {
     for line in GROUPS.lines() {
         let name = line.split(' ').next().unwrap_or_default();
         let Some(command) = all.find_subcommand(name) else {
+            // A line that names no command is a heading.
             let _ = write!(list, "\n{line}\n");
             continue;
         };
         let about = command.get_about().map(ToString::to_string);
         let _ = writeln!(list, "  {name:<22}{}", about.unwrap_or_default());
+
         let mut example = format!("{EXAMPLE}\n  kraftd {line}");
-        if command
-            .get_arguments()
-            .any(|it| it.get_id() == "bootstrap_controller")
-        {
+        let is_address = |argument: &Arg| argument.get_id() == "bootstrap_controller";
+        if command.get_arguments().any(is_address) {
             example += "\n\nConnection options can also come from a profile, or from environment \
                         variables such as KRAFTD_BOOTSTRAP_CONTROLLER and KRAFTD_COMMAND_CONFIG.";
         }
-        all = all.mut_subcommand(name, |it| it.after_help(example));
+        all = all.mut_subcommand(name, |command| command.after_help(example));
     }
+
     all.override_usage(
         "kraftd COMMAND [OPTIONS]\n       kraftd FILE [OPTIONS]    (the same as kraftd start FILE)",
     )

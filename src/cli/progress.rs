@@ -77,12 +77,14 @@ impl Progress {
         if elapsed < self.due {
             return None;
         }
+
         if self.has_bar {
             self.bar.set_length(total);
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
             self.due = Duration::MAX;
             return None;
         }
+
         self.due = elapsed + PROGRESS_PERIOD;
         NEXT_LINE.set(self.due);
         let percent = done.min(total) * 100 / total.max(1);

@@ -82,6 +82,7 @@ fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
     })
 }
 
+/// The protections that the voters of a running cluster report.
 fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
     let facts = remote.controller_facts()?;
     if facts.quorum.voters.is_empty() {
@@ -89,6 +90,7 @@ fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
             .into_iter()
             .map(|found| format!(" {} {}", found.text, found.advice));
         let text = format!("the voters are unknown.{}", String::from_iter(why));
+
         let is_denied =
             wait::is_client_rejected(&facts.answers) || collect::denial(&facts).is_some();
         let kind = if is_denied {
@@ -101,6 +103,7 @@ fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
     Ok(ProtectionTable::from_quorum(&facts.quorum))
 }
 
+/// The protections that a controller would have with this `server.properties`.
 fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<ProtectionTable> {
     let (loaded, logins) = configuration::load(file, &[]).map_err(|findings| {
         let refusals = findings.into_iter().filter(Finding::refuses);
@@ -178,7 +181,7 @@ fn text(table: &ProtectionTable, is_of_file: bool) -> String {
     }
 
     let mut all = table.states_by_voter.values().flatten();
-    let has_exception = all.any(|own| own.force == Force::On && !own.protection.is_report());
+    let has_exception = all.any(|state| state.force == Force::On && !state.protection.is_report());
     let what = match table.overall_state() {
         Force::On => "all default protections on. Protections shown as unused are optional",
         Force::Unused if has_exception => {

@@ -46,7 +46,7 @@ const SOURCE: &str = "The log directory of a controller, a broker or an observer
 
 /// Arguments of `rehearse`.
 #[derive(Debug, Args)]
-#[command(mut_arg("source", |it| it.help(SOURCE)))]
+#[command(mut_arg("source", |source| source.help(SOURCE)))]
 pub(super) struct RehearseArgs {
     #[command(flatten)]
     source: SourceArgs,

@@ -23,7 +23,7 @@ use crate::observer::source::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
 
-/// The cluster that a command names. It asks the brokers only once where the controllers are.
+/// The cluster that a command names. It queries the brokers once, and keeps their response.
 pub(super) struct Remote {
     args: RemoteArgs,
     cluster_id: Option<String>,
@@ -75,11 +75,8 @@ impl Remote {
             options.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
         }
         if args.is_given() {
-            options.extend(
-                self.cluster_id
-                    .iter()
-                    .map(|id| format!("--cluster-id={id}")),
-            );
+            let cluster_id = self.cluster_id.as_ref();
+            options.extend(cluster_id.map(|id| format!("--cluster-id={id}")));
         }
 
         // A suggested command must not name brokers that have failed to respond.
@@ -127,22 +124,24 @@ impl Remote {
         if self.args.bootstrap_server.is_none() {
             return Ok(None);
         }
-        let is_tolerable = |it: &Failure| {
-            it.kind != FailureKind::Invalid && self.args.bootstrap_controller.is_some()
+
+        let is_tolerable = |failure: &Failure| {
+            failure.kind != FailureKind::Invalid && self.args.bootstrap_controller.is_some()
         };
         let found = self.brokers.get_or_init(|| {
             let found = self.query_brokers();
             match &found {
-                Ok(it) => it.notes.iter().for_each(|it| self.note_once(it)),
-                Err(it) if is_tolerable(it) => {
-                    self.note_once(&format!("{it}; skipping the brokers"))
+                Ok(brokers) => brokers.notes.iter().for_each(|note| self.note_once(note)),
+                Err(failure) if is_tolerable(failure) => {
+                    self.note_once(&format!("{failure}; skipping the brokers"))
                 }
                 Err(_) => {}
             }
             found
         });
+
         match found {
-            Err(it) if is_tolerable(it) => Ok(None),
+            Err(failure) if is_tolerable(failure) => Ok(None),
             // A broker that has rejected the handshake or the credentials runs, and the message
             // already has the fix.
             Err(failure) if failure.kind == FailureKind::Denied => {
@@ -274,7 +273,7 @@ impl Remote {
 
     /// The cluster id from `--cluster-id`, or else from the brokers.
     pub(super) fn cluster_id(&self) -> Result<Option<String>, Failure> {
-        let of_brokers = self.brokers()?.map(|it| it.cluster_id.clone());
+        let of_brokers = self.brokers()?.map(|brokers| brokers.cluster_id.clone());
         Ok(self.cluster_id.clone().or(of_brokers))
     }
 
@@ -309,7 +308,9 @@ impl Remote {
             copies_once: true,
             wants_history,
         };
+
         let ran = observer.run();
+        // The handler for signals is installed only once, and deletes the latest copy.
         if is_first {
             exit_on_stop(|| drop(current_copy().take().map(std::fs::remove_dir_all)))?;
         }
@@ -342,7 +343,7 @@ impl Remote {
             return Ok(ClusterFacts::default());
         }
         let client = self.client_with(ClientOptions::default())?;
-        let answers = network::with_client(client, None, async |own| survey(own, &[]).await)?;
+        let answers = network::with_client(client, None, async |client| survey(client, &[]).await)?;
         Ok(self.facts_of(answers))
     }
 

@@ -112,7 +112,7 @@ pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitC
 fn choice_in_variable() -> Option<Choice> {
     let text = std::env::var(Choice::VARIABLE)
         .ok()
-        .filter(|it| !it.is_empty())?;
+        .filter(|text| !text.is_empty())?;
     let parsed = text.parse::<Choice>();
     if let Err(error) = &parsed {
         tracing::warn!("{} has no effect: {error}", Choice::VARIABLE);

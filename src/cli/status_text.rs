@@ -64,6 +64,7 @@ pub(super) fn text(
         subject,
         bootstrap,
     };
+
     report.answer(changes);
     report.explanations();
     report.advice();
@@ -77,6 +78,7 @@ struct Report<'a> {
     bootstrap: Bootstrap<'a>,
 }
 
+/// Whether the finding belongs to the answer, and not to the advice at the end.
 fn is_prominent(finding: &&Finding) -> bool {
     finding.check == Check::ProtectionOff
 }
@@ -268,6 +270,7 @@ impl Report<'_> {
         for (_, text) in &explanation.replicas {
             self.out.prose(2, text);
         }
+
         for (number, remedy) in (1..).zip(&explanation.remedies) {
             self.out
                 .prose(2, &format!("{number}. {}", remedy.sentence()));
@@ -284,6 +287,7 @@ impl Report<'_> {
         let advice = self.verdict.findings().iter().filter(|found| {
             !found.is_problem() && !found.check.reports_message_loss() && !is_prominent(found)
         });
+
         for (at, finding) in advice.enumerate() {
             if at == 0 {
                 self.out.row("");
@@ -347,7 +351,7 @@ impl Report<'_> {
 
 fn lowercase(sentence: &str) -> String {
     let mut letters = sentence.chars();
-    let first = letters.next().map(|it| it.to_ascii_lowercase());
+    let first = letters.next().map(|letter| letter.to_ascii_lowercase());
     first.into_iter().chain(letters).collect()
 }
 

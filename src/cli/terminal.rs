@@ -148,9 +148,10 @@ impl Text {
 
         let mut start = 0;
         for end in ends {
-            match start {
-                0 => self.titled(Severity::Critical, title, &line[..end]),
-                _ => self.prose(4, &line[start..end]),
+            if start == 0 {
+                self.titled(Severity::Critical, title, &line[..end]);
+            } else {
+                self.prose(4, &line[start..end]);
             }
             start = end + 1;
         }

@@ -123,7 +123,7 @@ pub(super) fn usage(error: &clap::Error) -> ExitCode {
     }
 
     let missing = error.get(ContextKind::InvalidArg);
-    if missing.is_some_and(|it| it.to_string() == "<SOURCE>") {
+    if missing.is_some_and(|argument| argument.to_string() == "<SOURCE>") {
         report::note(
             "SOURCE is a log directory or a backup. For a running cluster, pass \
              --bootstrap-controller HOST:PORT or set KRAFTD_BOOTSTRAP_CONTROLLER, or save a \

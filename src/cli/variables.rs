@@ -51,12 +51,14 @@ impl Words<'_> {
         word.push(value);
         let mut longer = self.words.clone();
         longer.insert(self.words.get(1).map(|_| 2)?, word);
-        let is_final = |error: clap::Error| {
+        // An address is added even if other arguments are missing, so that the error names only
+        // those.
+        let is_accepted_anyway = |error: clap::Error| {
             error.kind() == clap::error::ErrorKind::MissingRequiredArgument
                 && flag.starts_with("bootstrap-")
         };
         self.parse(&longer)
-            .map_or_else(is_final, |_| true)
+            .map_or_else(is_accepted_anyway, |_| true)
             .then_some(longer)
     }
 
@@ -133,21 +135,22 @@ pub(super) fn complete(
     }
 
     let flag = line.value(PROFILE);
-    let of = |option: &str| {
+    // With `--profile`, the variables of these options do not apply.
+    let from_variable = |option: &str| {
         let name = format!("KRAFTD_{}", option.to_uppercase().replace('-', "_"));
         variable(&name).filter(|value| !value.is_empty() && flag.is_none())
     };
     let profiles = Profiles::locate(&variable);
     let mut name = flag
         .clone()
-        .or_else(|| Some(of(PROFILE)?.to_string_lossy().into()));
+        .or_else(|| Some(from_variable(PROFILE)?.to_string_lossy().into()));
 
-    let has_default = [of(CONTROLLERS), of(BROKERS)].iter().any(Option::is_some);
+    let has_default = from_variable(CONTROLLERS).is_some() || from_variable(BROKERS).is_some();
     let is_wanted = has_default || name.is_some() || profiles.current().is_some();
     let mut lacks_address = is_wanted && line.lacks_source();
     if lacks_address && has_default {
-        line.add(CONTROLLERS, of(CONTROLLERS));
-        line.add(BROKERS, of(BROKERS));
+        line.add(CONTROLLERS, from_variable(CONTROLLERS));
+        line.add(BROKERS, from_variable(BROKERS));
         lacks_address = false;
     }
 
@@ -164,8 +167,8 @@ pub(super) fn complete(
     }
 
     if line.has_address() || line.words.get(1).is_some_and(|command| command == "health") {
-        line.add(CONFIG, of(CONFIG));
-        line.add(BROKER_CONFIG, of(BROKER_CONFIG));
+        line.add(CONFIG, from_variable(CONFIG));
+        line.add(BROKER_CONFIG, from_variable(BROKER_CONFIG));
     }
     if let Some(profile) = profile {
         line.add_client_configs(profile);

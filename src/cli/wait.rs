@@ -140,17 +140,18 @@ pub(super) fn until_success<C: AsRef<Remote>>(
                 return Ok(report::print_found(outcome.code, outcome.output));
             }
             Ok(outcome) => outcome.reason,
-            Err(error) if wait.is_over() || !may_pass(&error, client.as_ref()) => {
+            Err(error) if wait.is_over() || !is_transient(&error, client.as_ref()) => {
                 return Err(error);
             }
             Err(error) => format!("{error:#}"),
         };
+
         wait.pause(reason);
     }
 }
 
 /// Whether a cluster that is starting can cause this error.
-fn may_pass(error: &anyhow::Error, remote: &Remote) -> bool {
+fn is_transient(error: &anyhow::Error, remote: &Remote) -> bool {
     match report::kind_of(error) {
         // A broker that has not registered yet is not found.
         FailureKind::Unreachable | FailureKind::Rejected | FailureKind::NotFound => true,

@@ -31,12 +31,13 @@ use super::{progress, report};
 use crate::observer::history::client_events::ChangeLog;
 use crate::observer::source::observation::{Metadata, Observation};
 
-/// The interval between two looks at a quorum that elects a leader.
+/// The interval between two queries of a quorum that is electing a leader.
 const ELECTION_POLL: Duration = Duration::from_millis(200);
 
 /// What a command needs besides the present metadata and the answers of the controllers.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Wanted {
+    /// Whether the command needs the timeline and the recent changes.
     pub(super) history: bool,
     /// Whether the command needs proof that each node has run since the command began to ask.
     pub(super) proof: bool,
@@ -44,15 +45,16 @@ pub(super) struct Wanted {
     pub(super) min_isr: Option<u16>,
 }
 
-/// Why the log could not be read.
+/// Why a command reads the metadata from the brokers, and not from the metadata log.
 #[derive(Clone, Default)]
-struct Detour {
+struct BrokerFallback {
     /// The failure of the read; `None` if no leader responds.
     obstacle: Option<Failure>,
-    /// The leader reports to this process itself.
+    /// Whether the quorum's leader responds to this process directly.
     has_leader: bool,
 }
 
+/// Collects the metadata and the facts for `status`, `can-stop`, `plan` and `access`.
 pub(super) struct Collector<'a> {
     pub(super) remote: Remote,
     /// The changes in the last log that was read, if the history is wanted.
@@ -60,8 +62,9 @@ pub(super) struct Collector<'a> {
     path: Option<&'a Path>,
     wanted: Wanted,
     session: Option<BrokerSession>,
-    /// Set while the brokers know more than the controllers. They then serve the next look, too.
-    detour: Option<Detour>,
+    /// Set while the brokers know more than the controllers. The next observation then starts at
+    /// the brokers, too.
+    fallback: Option<BrokerFallback>,
 }
 
 pub(super) fn findings_of_quorum(facts: &ClusterFacts) -> Vec<Finding> {
@@ -82,7 +85,7 @@ impl<'a> Collector<'a> {
             path: source.path(),
             wanted,
             session: None,
-            detour: None,
+            fallback: None,
         }
     }
 
@@ -90,16 +93,18 @@ impl<'a> Collector<'a> {
     /// lack the metadata.
     pub(super) fn observe(&mut self) -> Result<Observation, Failure> {
         let mut reports = Reports::new(self.wanted.proof);
-        let mut seen = match self.detour.take() {
-            Some(detour) if detour.has_leader => {
-                let facts = reports.before(|| self.remote.controller_facts())?;
-                self.at_brokers(facts, detour.obstacle, reports)?
+        let mut seen = match self.fallback.take() {
+            Some(fallback) => {
+                let facts = if fallback.has_leader {
+                    reports.before(|| self.remote.controller_facts())?
+                } else {
+                    self.remote.facts_of(Vec::new())
+                };
+                self.observe_brokers(facts, fallback.obstacle, reports)?
             }
-            Some(detour) => {
-                self.at_brokers(self.remote.facts_of(Vec::new()), detour.obstacle, reports)?
-            }
-            None => self.at_log(reports)?,
+            None => self.observe_log(reports)?,
         };
+
         if let Some(failure) = self.remote.broker_failure() {
             seen.cluster.source.broker_failure = Some(failure.clone());
         }
@@ -116,6 +121,7 @@ impl<'a> Collector<'a> {
         if source.has_metadata() {
             return Ok(seen);
         }
+
         if let Some(failure) = &source.broker_failure {
             report::note(&failure.text);
         }
@@ -134,17 +140,17 @@ impl<'a> Collector<'a> {
         mut seen: Observation,
         extent: &Extent<'_>,
     ) -> Result<Observation, Failure> {
-        if !matches!(
-            seen.cluster.source.kind,
-            SourceKind::Log | SourceKind::Brokers(_)
-        ) {
+        let source = &seen.cluster.source;
+        if !matches!(source.kind, SourceKind::Log | SourceKind::Brokers(_)) {
             return Ok(seen);
         }
+
         let watched = watch::watch(&self.remote, &seen, extent)?;
         if watched.took_long {
             drop(seen);
             seen = self.observe()?;
         }
+
         watched.add_to(&mut seen.cluster, &seen.metadata.image);
         seen.now = wall_clock();
         Ok(seen)
@@ -174,12 +180,14 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn at_log(&mut self, mut reports: Reports) -> Result<Observation, Failure> {
+    /// Reads the metadata log. Falls back to the brokers if the controllers do not serve it.
+    fn observe_log(&mut self, mut reports: Reports) -> Result<Observation, Failure> {
         let facts = match reports.before(|| self.facts_after_handover()) {
-            Ok(facts) if lacks_leader(&facts) => return self.at_brokers(facts, None, reports),
+            Ok(facts) if lacks_leader(&facts) => return self.observe_brokers(facts, None, reports),
             Ok(facts) => facts,
             Err(failure) => {
-                return self.at_brokers(self.remote.facts_of(Vec::new()), Some(failure), reports);
+                let facts = self.remote.facts_of(Vec::new());
+                return self.observe_brokers(facts, Some(failure), reports);
             }
         };
 
@@ -190,7 +198,8 @@ impl<'a> Collector<'a> {
                 .session()?
                 .is_some_and(|session| session.report().is_some())
         {
-            return self.at_brokers(facts, Some(FailureKind::Denied.with(found.text)), reports);
+            let failure = FailureKind::Denied.with(found.text);
+            return self.observe_brokers(facts, Some(failure), reports);
         }
 
         progress::restart();
@@ -200,17 +209,18 @@ impl<'a> Collector<'a> {
         match past.map_err(report::as_failure) {
             Ok(past) => {
                 let facts = reports.after(facts, || self.remote.controller_facts())?;
-                self.of_log(facts, past)
+                self.combine(facts, past)
             }
             // The wait for the log has outdated the answers of the controllers.
             Err(why) if why.kind == FailureKind::Unreachable && facts.quorum.leader.is_some() => {
-                self.at_brokers(self.remote.controller_facts()?, Some(why), reports)
+                self.observe_brokers(self.remote.controller_facts()?, Some(why), reports)
             }
-            Err(why) => self.at_brokers(facts, Some(why), reports),
+            Err(why) => self.observe_brokers(facts, Some(why), reports),
         }
     }
 
-    fn of_log(&mut self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
+    /// Builds the observation from the controllers' facts and the metadata in the log.
+    fn combine(&mut self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
         facts.source.lacks_records = past.lacks_records;
         facts.source.unknown_feature_level = past.unknown_level;
         facts.source.offset = Some(past.provenance.offset);
@@ -243,17 +253,18 @@ impl<'a> Collector<'a> {
 
     /// Builds the observation from what the brokers report. `direct` has the answers of the
     /// controllers.
-    fn at_brokers(
+    fn observe_brokers(
         &mut self,
         mut direct: ClusterFacts,
         mut obstacle: Option<Failure>,
         reports: Reports,
     ) -> Result<Observation, Failure> {
-        if let Some(failure) =
-            obstacle.take_if(|failure| finding_for_read_failure(failure).is_none())
-        {
+        // A failure that the diagnosis has no finding for ends the command.
+        let has_no_finding = |failure: &mut Failure| finding_for_read_failure(failure).is_none();
+        if let Some(failure) = obstacle.take_if(has_no_finding) {
             return Err(failure);
         }
+
         let has_leader = direct.quorum.leader.is_some();
         let read = self.read_brokers(&direct, reports);
         let (Ok(Some(mut facts)), Some(session)) = (read.clone(), &self.session) else {
@@ -265,15 +276,19 @@ impl<'a> Collector<'a> {
             };
             return Ok(self.observation(Metadata::of(Image::empty()), direct));
         };
+
+        // If only the brokers reach the leader, the last finding about the controllers explains why
+        // this command has no log.
         let view = &session.view;
         if !has_leader && facts.quorum.leader.is_some() {
             let last = findings_of_quorum(&direct).pop();
             obstacle = obstacle.or_else(|| Some(FailureKind::Unreachable.with(last?.text)));
         }
-        self.detour = view.limits.is_current.then(|| Detour {
+        self.fallback = view.limits.is_current.then(|| BrokerFallback {
             obstacle: obstacle.clone(),
             has_leader,
         });
+
         facts.source = Source {
             log_read_failure: obstacle,
             ..Source::from_broker_view(view.limits.clone())
@@ -295,12 +310,15 @@ impl<'a> Collector<'a> {
         let (remote, Some(session)) = (&self.remote, &mut self.session) else {
             return Ok(None);
         };
+
         if direct.quorum.leader.is_some() {
             session.renew()?;
             return reports
                 .after(direct.clone(), || remote.controller_facts())
                 .map(Some);
         }
+
+        // No leader responds directly, so the proof starts again with forwarded reports.
         let mut reports = Reports::new(self.wanted.proof);
         let forwarded =
             |session: &mut BrokerSession| Ok(remote.facts_of(Vec::from_iter(session.report())));
@@ -308,6 +326,7 @@ impl<'a> Collector<'a> {
             reports.before(|| forwarded(session))?;
         }
         session.renew()?;
+
         let Some(report) = session.view.limits.leader_answer() else {
             return Ok(Some(direct.clone()));
         };

@@ -1,4 +1,5 @@
-//! The proof that nodes run: the leader's reports since the question.
+//! Proves that nodes are running, from reports that the quorum's leader has sent since the command
+//! asked its question.
 
 use std::time::{Duration, Instant};
 
@@ -6,10 +7,12 @@ use kraftd_common::Failure;
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::stop::LivenessProof;
 
-/// The pause between two reports for a proof, and its limit while leaders change.
+/// The interval between two reports for a proof.
 const POLL: Duration = Duration::from_millis(80);
+/// How long a proof may take, such as while the leader changes.
 const PROOF_MS_MAX: u64 = 10_000;
 
+/// Queries the reports of the quorum's leader, as many as the proof needs.
 pub(super) struct Reports {
     start: Instant,
     /// The proof so far; `None` if the command needs none.
@@ -35,7 +38,7 @@ impl Reports {
         let times = requested_ms..=elapsed_ms();
 
         let is_proven = (self.proof.as_mut())
-            .is_none_or(|own| own.mark_unproven_nodes(&mut facts.quorum, times));
+            .is_none_or(|proof| proof.mark_unproven_nodes(&mut facts.quorum, times));
         Ok((facts, is_proven || requested_ms > PROOF_MS_MAX))
     }
 

@@ -35,6 +35,7 @@ const QUICK: Duration = Duration::from_secs(2);
 /// The longest watch: a broker session, and the time to notice a silent broker.
 const LIMIT: Duration = Duration::from_millis(MEASURING_MS_MIN);
 
+/// The results of a watch.
 #[derive(Default)]
 pub(super) struct Watched {
     diagnoses: Vec<(BrokerEpoch, Diagnosis)>,
@@ -76,7 +77,8 @@ pub(in crate::cli) struct Extent<'a> {
 }
 
 impl Extent<'_> {
-    fn examines(&self, facts: &ClusterFacts, image: &Image) -> bool {
+    /// Whether this command must look for sick brokers itself.
+    fn seeks_sick_brokers(&self, facts: &ClusterFacts, image: &Image) -> bool {
         let is_on =
             SafeguardPolicy::resolve(image, &facts.quorum).sick_action() != SickBrokerAction::Off;
         let is_own_task = self.new_stalls
@@ -85,7 +87,7 @@ impl Extent<'_> {
         is_on && is_own_task && image.brokers().len() > 1
     }
 
-    fn plan(&self) -> MeterOptions {
+    fn meter_options(&self) -> MeterOptions {
         MeterOptions {
             pace: Pace::Quick,
             reads_disks: self.disks,
@@ -113,7 +115,7 @@ pub(super) fn watch(
         });
     }
 
-    let examines = extent.examines(&seen.cluster, image);
+    let examines = extent.seeks_sick_brokers(&seen.cluster, image);
     let measures = extent.log_ends || extent.disks || extent.settings;
     let brokers = match remote.brokers()? {
         Some(brokers) if examines || measures => brokers,
@@ -138,9 +140,12 @@ pub(super) fn watch(
         let hidden = brokers.hidden_topics(settings, image).await;
         let mut rounds = Rounds::new(Arc::clone(&pool), PARTITIONS);
         rounds.leave_out(&hidden);
-        let measurement = Measurement::new(Meter::new(extent.plan(), hidden), Arc::clone(&pool));
+        let measurement = Measurement::new(
+            Meter::new(extent.meter_options(), hidden),
+            Arc::clone(&pool),
+        );
 
-        let clock = Clock {
+        let clock = WatchClock {
             start: Instant::now(),
             is_announced: Cell::new(false),
         };
@@ -178,12 +183,13 @@ async fn only_if<T: Default>(is_wanted: bool, work: impl Future<Output = T>) -> 
     if is_wanted { work.await } else { T::default() }
 }
 
-struct Clock {
+/// Limits the duration of a watch, and tells the user once why it takes long.
+struct WatchClock {
     start: Instant,
     is_announced: Cell<bool>,
 }
 
-impl Clock {
+impl WatchClock {
     fn announce(&self, after: Duration, state: &str) {
         if self.start.elapsed() > after && !self.is_announced.replace(true) {
             let limit = LIMIT.as_secs();
@@ -193,6 +199,7 @@ impl Clock {
         }
     }
 
+    /// Measures the brokers for as long as the meter asks for.
     async fn measure(&self, mut running: Measurement, seen: &Observation) -> Brokers {
         let image = seen.image();
         let facts = &seen.cluster;
@@ -216,6 +223,7 @@ impl Clock {
         }
     }
 
+    /// Samples partitions until a broker is gravely sick, none is suspected, or [`LIMIT`] passes.
     async fn until_clear(
         &self,
         mut rounds: Rounds,
@@ -230,6 +238,7 @@ impl Clock {
             }
             self.announce(QUICK, "sick");
         };
+
         let suspects = SuspectedBrokers {
             brokers: rounds.stalled(),
             has_sampling_ended: true,

@@ -112,15 +112,14 @@ pub(super) fn dump(
     }
 
     if args.verify {
-        let sound = verify::verify(&sources, args.json, out)?;
-        return Ok(match (sound, complaints.is_empty()) {
-            (false, _) => FOUND,
-            (true, true) => 0,
-            (true, false) => 1,
-        });
+        if !verify::verify(&sources, args.json, out)? {
+            return Ok(FOUND);
+        }
+        return Ok(u8::from(!complaints.is_empty()));
     }
 
     let mut selection = Selection::new(args);
+    // Most records name their topic only by id, so a first pass collects the topic's ids.
     if args.topic.is_some() {
         for source in &sources {
             // The second pass reports errors.
@@ -135,7 +134,10 @@ pub(super) fn dump(
         }
     }
 
-    let bytes = sources.iter().flat_map(Source::files).map(|it| it.bytes);
+    let bytes = sources
+        .iter()
+        .flat_map(Source::files)
+        .map(|file| file.bytes);
     let mut dump = Dump {
         printer: Printer::new(args, out),
         selection,

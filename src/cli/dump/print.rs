@@ -91,6 +91,7 @@ impl<'a> Printer<'a> {
                 header.crc,
             );
         }
+
         let batch = json!({
             "file": self.file,
             "position": position,
@@ -289,13 +290,16 @@ pub(super) const fn name(kind: DamageKind) -> &'static str {
 /// The numbers of type and version of an unreadable record, if they are there.
 fn numbers(batch: &Batch, raw: &RawRecord) -> (Option<u32>, Option<u32>) {
     if batch.is_control() {
+        // The key of a control record has a version and then the type, with two bytes each.
         let kind = match raw.key.as_deref() {
             Some(&[_, _, high, low]) => Some(u32::from(u16::from_be_bytes([high, low]))),
             _ => None,
         };
         let version = raw.value.as_ref().and_then(|value| value.first_chunk());
-        return (kind, version.map(|it| u32::from(u16::from_be_bytes(*it))));
+        return (kind, version.map(|bytes| u16::from_be_bytes(*bytes).into()));
     }
+
+    // A metadata record begins with three varints: frame version, type and version.
     let mut input = Reader::new(raw.value.as_deref().unwrap_or_default());
     let mut next = || input.uvarint().ok();
     let _frame = next();
@@ -308,7 +312,9 @@ fn numbers(batch: &Batch, raw: &RawRecord) -> (Option<u32>, Option<u32>) {
 fn mask(record: &Record, data: &mut Value) {
     let fields: &[&str] = match record {
         Record::UserScramCredential(_) => &["salt", "storedKey", "serverKey"],
-        Record::Config(it) if is_secret_config(it.resource_type, &it.name) => &["value"],
+        Record::Config(config) if is_secret_config(config.resource_type, &config.name) => {
+            &["value"]
+        }
         _ => return,
     };
     for field in fields {

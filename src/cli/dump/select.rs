@@ -29,6 +29,8 @@ impl FromStr for Offsets {
                 .parse()
                 .map_err(|_| anyhow!("{text:?} is not an offset")),
         };
+
+        // A single offset is a range of one record.
         let (first, last) = text.split_once("..").unwrap_or((text, text));
         let offsets = Self {
             first: number(first, 0)?,
@@ -128,6 +130,7 @@ impl<'a> Selection<'a> {
         {
             return false;
         }
+
         let name = match read {
             Read::Metadata(record) => record.record.name(),
             Read::Control(record) => record.name(),
@@ -137,6 +140,7 @@ impl<'a> Selection<'a> {
         if !types.is_empty() && !types.iter().any(|wanted| wanted.includes(name)) {
             return false;
         }
+
         match (&self.args.topic, read) {
             (None, _) => true,
             (Some(topic), Read::Metadata(record)) => self.is_of_topic(topic, &record.record),
@@ -146,12 +150,14 @@ impl<'a> Selection<'a> {
 
     fn is_of_topic(&self, name: &str, record: &Record) -> bool {
         match record {
-            Record::Topic(it) => it.name == name || self.ids.contains(&it.topic_id),
-            Record::RemoveTopic(it) => self.ids.contains(&it.topic_id),
-            Record::Partition(it) => self.ids.contains(&it.topic_id),
-            Record::PartitionChange(it) => self.ids.contains(&it.topic_id),
-            Record::ClearElr(it) => it.topic_name == name,
-            Record::Config(it) => it.resource_type == configs::TOPIC && it.resource_name == name,
+            Record::Topic(topic) => topic.name == name || self.ids.contains(&topic.topic_id),
+            Record::RemoveTopic(removal) => self.ids.contains(&removal.topic_id),
+            Record::Partition(partition) => self.ids.contains(&partition.topic_id),
+            Record::PartitionChange(change) => self.ids.contains(&change.topic_id),
+            Record::ClearElr(clear) => clear.topic_name == name,
+            Record::Config(config) => {
+                config.resource_type == configs::TOPIC && config.resource_name == name
+            }
             _ => false,
         }
     }

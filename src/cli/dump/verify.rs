@@ -53,6 +53,7 @@ impl Verdict {
                 batch.base_offset()
             )
         };
+
         for record in batch.records() {
             let record = match record {
                 Ok(record) => record,
@@ -76,14 +77,14 @@ fn is_being_written(file: &MetadataFile, damage: &Damage) -> bool {
 
 /// Prints a verdict for each file. Returns true without findings.
 pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io::Result<bool> {
-    let mut sound = true;
+    let mut is_intact = true;
     for source in sources {
         for file in source.bootstrap.iter().chain(&source.checkpoints) {
             let mut verdict = Verdict::default();
             for item in source.walk(file) {
                 verdict.item(file, item);
             }
-            sound &= print(&file.path, &verdict, json, out)?;
+            is_intact &= print(&file.path, &verdict, json, out)?;
         }
 
         // The segments are read as one log, to find gaps between them.
@@ -105,14 +106,14 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
         }
 
         for (file, verdict) in segments.iter().zip(&verdicts) {
-            sound &= print(&file.path, verdict, json, out)?;
+            is_intact &= print(&file.path, verdict, json, out)?;
         }
     }
-    Ok(sound)
+    Ok(is_intact)
 }
 
 fn print(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io::Result<bool> {
-    let sound = verdict.findings.is_empty();
+    let is_intact = verdict.findings.is_empty();
     let findings = verdict.findings.iter();
     if json {
         let findings = findings.map(|(kind, sentence)| json!({"kind": kind, "sentence": sentence}));
@@ -124,12 +125,13 @@ fn print(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io:
             "leftOut": verdict.left_out,
         });
         writeln!(out, "{}", text(&document))?;
-        return Ok(sound);
+        return Ok(is_intact);
     }
+
     for (kind, sentence) in findings {
         writeln!(out, "{kind}: {}", OneLine(sentence))?;
     }
-    let result = if sound { "sound" } else { "not sound" };
+    let result = if is_intact { "sound" } else { "not sound" };
     writeln!(
         out,
         "{}: {result}, {}, {}, {}",
@@ -138,5 +140,5 @@ fn print(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io:
         counted(verdict.records, "record"),
         counted(verdict.findings.len() as u64 + verdict.left_out, "finding")
     )?;
-    Ok(sound)
+    Ok(is_intact)
 }

@@ -126,6 +126,8 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
              {file}."
         ))
     };
+
+    // An interrupted run may have left temporary orders, which are restored first.
     let earlier = cluster.saved.read()?;
     let mut restored = RestoreResult::default();
     if args.execute && !earlier.is_empty() {
@@ -136,13 +138,14 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
         restored.pending_reorders = earlier;
     }
 
-    let mut cases = compare(args, &remote, &past, &cluster_id, &facts)?;
+    let mut elections = compare(args, &remote, &past, &cluster_id, &facts)?;
     if args.execute {
-        elect::execute(&mut cluster, &past.image, &mut cases, &mut restored).map_err(unfinished)?;
+        elect::execute(&mut cluster, &past.image, &mut elections, &mut restored)
+            .map_err(unfinished)?;
     }
 
     let found = Report {
-        elections: cases,
+        elections,
         restore_result: restored,
         is_executed: args.execute,
         topic: args.topic.clone(),
@@ -175,6 +178,7 @@ fn load(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
     Ok(past.known()?)
 }
 
+/// Asks the replicas of the selected leaderless partitions for their logs, and plans the elections.
 fn compare(
     args: &ElectArgs,
     remote: &Remote,
@@ -204,20 +208,20 @@ fn compare(
     }
 
     let mut offline = Vec::from_iter(image.partitions_without_leader());
-    offline.retain(|it| topic.is_none_or(|name| name == it.topic.name()));
+    offline.retain(|partition| topic.is_none_or(|name| name == partition.topic.name()));
     if let Some((name, index)) = topic.zip(args.partition.map(PartitionId)) {
-        let found = image.topic_by_name(name).and_then(|it| it.partition(index));
-        found.ok_or_else(|| {
-            FailureKind::NotFound.with(format!("{name} has no partition {index}"))
-        })?;
-        offline.retain(|it| it.index == index);
+        let topic = image.topic_by_name(name);
+        if topic.and_then(|topic| topic.partition(index)).is_none() {
+            return Err(FailureKind::NotFound.with(format!("{name} has no partition {index}")));
+        }
+        offline.retain(|partition| partition.index == index);
     }
-    offline.sort_unstable_by_key(|it| (it.topic.name(), it.index));
+    offline.sort_unstable_by_key(|partition| (partition.topic.name(), partition.index));
 
     let client = remote.broker_client()?;
     let named = remote
         .brokers()?
-        .and_then(|it| Listener::with(image, &it.addresses));
+        .and_then(|brokers| Listener::with(image, &brokers.addresses));
     let listener = named.unwrap_or_else(|| Listener::first_for(&client.settings));
     let timeout = (!client.has_timeout).then_some(QUERY_TIMEOUT);
     let query = async |client: &Client| {
@@ -238,14 +242,15 @@ fn compare(
         accepts_recommended: args.accept_recommended,
         broker: args.broker,
     };
-    let cases = offline.into_iter().map(|it| {
-        PartitionElection::new(&subject, it, options, |id| {
-            answers.get(&(it.topic.id(), it.index, id)).cloned()
-        })
+    let elections = offline.into_iter().map(|partition| {
+        let topic_id = partition.topic.id();
+        let log_of = |broker| answers.get(&(topic_id, partition.index, broker)).cloned();
+        PartitionElection::new(&subject, partition, options, log_of)
     });
-    Ok(cases.collect())
+    Ok(elections.collect())
 }
 
+/// Carries out the reads and writes that the elections need.
 struct Cluster<'a> {
     remote: &'a Remote,
     leader: Option<HostPort>,
@@ -253,6 +258,7 @@ struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
+    /// Sends a request to the active controller, and returns its error for each partition.
     fn write(
         &self,
         send: impl AsyncFnOnce(&mut Connection) -> Changes,
@@ -300,10 +306,10 @@ impl Admin for Cluster<'_> {
     }
 
     fn elect_unclean(&mut self, partitions: &[&PartitionName]) -> Result<Refusals, Failure> {
-        let names = Vec::from_iter(partitions.iter().map(|it| (&*it.topic, it.index)));
+        let names = Vec::from_iter(partitions.iter().map(|name| (&*name.topic, name.index)));
         if names.is_empty() {
             return Ok(Vec::new());
         }
-        self.write(async |it| it.elect_unclean(&names).await)
+        self.write(async |connection| connection.elect_unclean(&names).await)
     }
 }

@@ -45,10 +45,12 @@ impl Saved {
         let Some(bytes) = atomic::read_small(&self.path, BYTES_MAX)? else {
             return Ok(Vec::new());
         };
+
         let all: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         let lists = all["partitions"]
             .as_array()
             .and_then(|entries| entries.iter().map(parse).collect());
+
         let why = match (all["clusterId"].as_str(), lists) {
             _ if all["format"] != FORMAT => {
                 "is damaged, or was not written by `kraftd elect`".to_owned()
@@ -73,6 +75,7 @@ impl Saved {
             }
             return Ok(());
         }
+
         let lists = lists.iter().map(|list| {
             json!({
                 "topic": *list.partition.topic,
@@ -89,13 +92,14 @@ impl Saved {
             "clusterId": self.cluster_id,
             "partitions": Value::from_iter(lists),
         });
+
         let written = atomic::replace(&self.path, format!("{all}\n").as_bytes());
         written.map_err(|error| anyhow!("{error}; pass another path with --file"))
     }
 }
 
 fn parse(entry: &Value) -> Option<Reorder> {
-    let number = |it: &Value| i32::try_from(it.as_u64()?).ok();
+    let number = |value: &Value| i32::try_from(value.as_u64()?).ok();
     let ids =
         |key: &str| -> Option<Vec<i32>> { entry[key].as_array()?.iter().map(number).collect() };
     let list = Reorder {
@@ -108,9 +112,10 @@ fn parse(entry: &Value) -> Option<Reorder> {
         temporary_order: ids("temporary")?,
         removing_replicas: ids("removing")?,
     };
+
     // A damaged entry must not move replicas.
     let mut both = [list.original_order.clone(), list.temporary_order.clone()];
-    both.iter_mut().for_each(|it| it.sort_unstable());
+    both.iter_mut().for_each(|order| order.sort_unstable());
     (both[0] == both[1]).then_some(list)
 }
 

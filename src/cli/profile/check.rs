@@ -183,6 +183,7 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
     })
 }
 
+/// Checks that a client can be built from the file. Does not connect.
 fn try_client(
     file: &Path,
     lines: &[Line],
@@ -208,6 +209,7 @@ fn try_client(
     Client::load(config).map(drop)
 }
 
+/// What is wrong with one property of the file for `role`.
 fn mistake(line: &Line, role: Role) -> Option<String> {
     let key = line.key.as_str();
     let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
@@ -241,10 +243,10 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
         _ if key == acceptance::IGNORE_CONFIG => {
             let error = line.value.parse::<Acceptance>().err()?;
             // The error quotes the value, which a stray backslash may have joined with a secret.
-            if !line.joins.is_empty() {
-                format!("{key} has an invalid rule in this line or in those that continue it")
-            } else {
+            if line.joins.is_empty() {
                 error.to_string()
+            } else {
+                format!("{key} has an invalid rule in this line or in those that continue it")
             }
         }
         _ if key == "process.roles" => {

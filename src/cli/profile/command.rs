@@ -197,6 +197,7 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
             path.display()
         );
     }
+
     fs::remove_dir_all(&dir).with_context(cannot)?;
     if profiles.current().as_deref() == Some(name) {
         fs::remove_file(profiles.folder()?.join(CURRENT)).with_context(cannot)?;
@@ -230,6 +231,7 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
         ),
     ];
 
+    // The rules of `--ignore` go into the first file only.
     let mut ignore = args.ignore.line().map(|line| line + "\n");
     for (role, _, source, servers) in sides.iter().filter(|(_, is_wanted, ..)| *is_wanted) {
         let file = draft.path().join(role.file);
@@ -270,13 +272,14 @@ fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> anyhow::
         // An empty line ends a value whose last line has a backslash.
         bytes.extend(b"\n\n");
     }
+
     if let Some(servers) = servers {
-        if !servers
-            .chars()
-            .all(|letter| letter == ' ' || letter.is_ascii_graphic() && letter != '\\')
-        {
+        // A backslash or a line break would change the meaning of the properties file.
+        let is_plain = |letter: char| letter == ' ' || letter.is_ascii_graphic() && letter != '\\';
+        if !servers.chars().all(is_plain) {
             bail!("write the addresses as HOST:PORT,HOST:PORT");
         }
+
         // In the draft, an invalid address would seem to be a line of `source`. But only the draft
         // can resolve the variable of a config provider.
         if !servers.contains("${") {

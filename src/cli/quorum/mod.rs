@@ -32,7 +32,7 @@ const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 
 /// Arguments of `quorum`.
 #[derive(Debug, Args)]
-#[command(mut_group("address", |it| it.required(true)))]
+#[command(mut_group("address", |group| group.required(true)))]
 pub(super) struct QuorumArgs {
     #[command(flatten)]
     remote: RemoteArgs,
@@ -97,6 +97,7 @@ impl Route {
             Ok((network.block_on(survey(&client, &[])), client))
         });
 
+        // Without the leader's own report, a broker may be able to forward it.
         let lacks_report = match &direct {
             Ok((answers, _)) => Quorum::new(answers)
                 .leader()
@@ -143,6 +144,7 @@ impl Route {
     }
 }
 
+/// Compares the controllers' answers, and formats the report.
 fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
     let quorum = Quorum::new(answers);
     let findings = compare_controllers(&quorum, None);
@@ -191,7 +193,7 @@ fn watch(args: &QuorumArgs, remote: &Remote) -> anyhow::Result<ExitCode> {
         let quorum = Quorum::new(&answers);
         if !quorum.views.is_empty() {
             let members = quorum.members.iter();
-            let addressed = members.filter_map(|it| Some((it.address.clone()?, Some(it.id))));
+            let addressed = members.filter_map(|node| Some((node.address.clone()?, Some(node.id))));
             known = addressed.collect();
         }
         answers = route.next(&known);

@@ -49,16 +49,19 @@ pub(super) fn json(
     at: Bootstrap<'_>,
     now: i64,
 ) -> Value {
-    let controllers = quorum.members.iter().map(|it| controller(quorum, it));
-    let findings = findings.iter().map(|it| {
+    let members = quorum.members.iter();
+    let controllers = members.map(|member| controller(quorum, member));
+    let observers = quorum.observers.iter().map(|node| observer(quorum, node));
+    let findings = findings.iter().map(|finding| {
         json!({
-            "check": it.check.name(),
-            "node": it.controller,
-            "what": it.text,
-            "advice": it.advice,
-            "commands": Vec::from_iter(it.commands(at)),
+            "check": finding.check.name(),
+            "node": finding.controller,
+            "what": finding.text,
+            "advice": finding.advice,
+            "commands": Vec::from_iter(finding.commands(at)),
         })
     });
+
     json!({
         "timestamp": now,
         "clusterId": quorum.cluster_id,
@@ -67,7 +70,7 @@ pub(super) fn json(
         "highWatermark": quorum.most_current_view().and_then(VoterFacts::high_watermark),
         "isDynamic": quorum.is_dynamic(),
         "controllers": Value::from_iter(controllers),
-        "observers": Value::from_iter(quorum.observers.iter().map(|it| observer(quorum, it))),
+        "observers": Value::from_iter(observers),
         "findings": Value::from_iter(findings),
         "denied": denied(quorum),
         "isOutside": quorum.is_outside_network,
@@ -80,7 +83,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
     let role = quorum.role(member);
     let direct = if quorum.is_forwarded() { None } else { view };
     let unreachable = (!quorum.is_outside_network).then_some("unreachable");
-    let voters = view.map(|it| &it.voters).filter(|it| !it.is_empty());
+    let voters = view.map(|view| &view.voters).filter(|all| !all.is_empty());
 
     json!({
         "id": member.id.0,
@@ -93,10 +96,10 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
         "epoch": view.and_then(VoterFacts::epoch),
         "leaderId": view.and_then(VoterFacts::leader).map(|id| id.0),
         "highWatermark": view.and_then(VoterFacts::high_watermark),
-        "voters": voters.map(|all| Value::from_iter(all.iter().map(|it| it.key.id.0))),
+        "voters": voters.map(|all| Value::from_iter(all.iter().map(|voter| voter.key.id.0))),
         "logEndOffset": member.log_end(),
-        "lag": progress.and_then(|it| it.lag),
-        "lagMs": progress.and_then(|it| it.caught_up_age_ms),
+        "lag": progress.and_then(|replica| replica.lag),
+        "lagMs": progress.and_then(|replica| replica.caught_up_age_ms),
         "lastContactMs": member.silent_ms,
     })
 }
@@ -105,13 +108,14 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
 /// then inferred from the id.
 fn observer(quorum: &Quorum<'_>, progress: &MetadataReplica) -> Value {
     let kind = match progress.key.id {
-        id if quorum.members.iter().any(|it| it.id == id) => "controller",
+        id if quorum.members.iter().any(|member| member.id == id) => "controller",
         id if id.0 >= Observer::FIRST_ID => "observer",
         // The leader lists a removed voter for five minutes after its last fetch.
         id if quorum.is_broker(id) == Some(false) => "observer",
         _ => "broker",
     };
-    let directory = Some(progress.key.directory).filter(|it| !it.is_nil());
+
+    let directory = Some(progress.key.directory).filter(|id| !id.is_nil());
     json!({
         "id": progress.key.id.0,
         "kind": kind,
@@ -151,6 +155,7 @@ pub(super) fn text(
     at: Bootstrap<'_>,
     now: i64,
 ) -> String {
+    // The text takes its values from the JSON document, so that both agree.
     let report = json(quorum, findings, at, now);
     let [cluster, leader, epoch, high_watermark] =
         ["clusterId", "leaderId", "epoch", "highWatermark"].map(|key| cell(&report, key));
@@ -161,6 +166,7 @@ pub(super) fn text(
         None => "",
     };
     let state = format!("epoch {epoch}, high watermark {high_watermark}{kind}");
+
     let headline = match (quorum.most_current_view(), quorum.leader()) {
         (None, _) => format!("No controller could be queried at {time}"),
         (_, None) if quorum.is_outside_network => {

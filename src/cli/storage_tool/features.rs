@@ -171,6 +171,7 @@ fn requested(features: &[String]) -> anyhow::Result<BTreeMap<String, i16>> {
         let level = level.parse().ok().with_context(|| {
             format!("Can't parse feature=level string {text}: unable to parse {level} as a short.")
         })?;
+
         if name != METADATA_VERSION && Feature::by_name(name).is_none() {
             let mut known = FEATURES.map(|feature| feature.name);
             known.sort_unstable();

@@ -131,6 +131,7 @@ fn warn_of_unapplied(args: &FormatArgs, config: &Config) {
         ),
         ("--no-initial-controllers", quorum.no_initial_controllers),
     ];
+
     let given = options.into_iter().filter(|(_, is_given)| *is_given);
     let names = list(given.map(|(name, _)| name));
     if !names.is_empty() {
@@ -150,6 +151,7 @@ fn check_creatable(dir: &Path, config: &Config) -> anyhow::Result<()> {
             .ancestors()
             .find(|above| above.symlink_metadata().is_ok());
         let nearest = nearest.unwrap_or_else(|| Path::new("."));
+
         let why = match access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
             _ if !nearest.is_dir() => format!("{} is not a directory", nearest.display()),
             Err(error) => format!("{error}; {}", explain(nearest)),
@@ -188,6 +190,7 @@ fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<Plan> {
     let static_voters = !config.quorum.voters.is_empty();
     let names_voters = quorum.standalone || quorum.initial_controllers.is_some();
     let dynamic_flag = names_voters || quorum.no_initial_controllers;
+
     if quorum.standalone && !controller {
         bail!("You can only use --standalone on a controller.");
     }
@@ -273,6 +276,7 @@ fn unformatted(
             }
         }
     }
+
     match (todo.is_empty(), formatted) {
         (false, _) => Ok(Some(todo)),
         (true, 0) => bail!("No available log directories to format."),
@@ -304,6 +308,7 @@ fn check_identity(
             args.cluster_id
         );
     }
+
     if let Some(found) = meta.node_id.filter(|id| *id != config.node_id) {
         bail!(
             "Stored node id {found} doesn't match previous node id {} in {}. If you moved your \
@@ -313,6 +318,7 @@ fn check_identity(
             path.display()
         );
     }
+
     if let Some(found) = meta.directory_id.filter(|id| is_reserved(*id)) {
         bail!(
             "Invalid reserved directory ID {} found in {}",
@@ -325,17 +331,17 @@ fn check_identity(
 
 /// The output line about a directory before it is formatted.
 fn formatting(dir: &Path, config: &Config, plan: &Plan) -> String {
-    let metadata = *dir == config.metadata_log_dir;
-    let own_voter = plan
+    let is_listed_voter = plan
         .voters
         .as_ref()
         .map(|voters| voters.contains_key(&config.node_id));
-    let kind = match own_voter {
-        _ if !metadata => "data directory",
+    let kind = match is_listed_voter {
+        _ if *dir != config.metadata_log_dir => "data directory",
         Some(true) => "dynamic metadata voter directory",
         Some(false) => "dynamic metadata directory",
         None => "metadata directory",
     };
+
     let level = plan.levels.metadata_version.name();
     format!(
         "Formatting {kind} {} with metadata.version {level}.\n",
@@ -344,23 +350,26 @@ fn formatting(dir: &Path, config: &Config, plan: &Plan) -> String {
 }
 
 fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> anyhow::Result<()> {
-    let metadata = *dir == config.metadata_log_dir;
-    let id = if metadata {
+    let is_metadata_dir = *dir == config.metadata_log_dir;
+    let id = if is_metadata_dir {
         plan.metadata_directory
     } else {
         random_id()
     };
+
     let listener = config.controller_listener_names.first();
     let control = if plan.levels.is_dynamic {
         voters::control(plan.voters.as_ref(), listener.map_or("", String::as_str))
     } else {
         Vec::new()
     };
-    let snapshot = (metadata && config.roles.contains(&Role::Controller)).then(|| FirstSnapshot {
+    let has_snapshot = is_metadata_dir && config.roles.contains(&Role::Controller);
+    let snapshot = has_snapshot.then(|| FirstSnapshot {
         time: wall_clock(),
         control_records: &control,
         records: &plan.records,
     });
+
     let identity = MetaProperties::new(args.cluster_id.clone(), config.node_id, id);
     Ok(format::write(dir, &identity, snapshot)?)
 }

@@ -70,7 +70,8 @@ fn unknown_cluster(partition: &Path, args: &FormatArgs) -> String {
 
 /// The directory id of `node` in the newest readable voters record. Damage is left to the start.
 pub(super) fn voter_directory(source: &Source, node: NodeId) -> Result<Option<Uuid>> {
-    let mut newest = (Offset::ZERO, None);
+    let mut newest_end = Offset::ZERO;
+    let mut directory_id = None;
     for file in source.files() {
         for item in source.walk(file) {
             let Item::Batch { batch, .. } = item? else {
@@ -80,17 +81,19 @@ pub(super) fn voter_directory(source: &Source, node: NodeId) -> Result<Option<Uu
                 Role::Checkpoint { id } => id.offset,
                 Role::Segment { .. } => batch.end_offset(),
             };
-            if !batch.is_control() || end < newest.0 {
+            if !batch.is_control() || end < newest_end {
                 continue;
             }
+
             for record in batch.records().map_while(std::result::Result::ok) {
                 let record = ControlRecord::decode(record.key.as_ref(), record.value.as_ref());
                 if let Ok(ControlRecord::KRaftVoters(set)) = record {
                     let own = set.voters.iter().find(|voter| voter.voter_id == node.0);
-                    newest = (end, own.map(|voter| voter.voter_directory_id));
+                    newest_end = end;
+                    directory_id = own.map(|voter| voter.voter_directory_id);
                 }
             }
         }
     }
-    Ok(newest.1.filter(|id| !id.is_nil()))
+    Ok(directory_id.filter(|id| !id.is_nil()))
 }

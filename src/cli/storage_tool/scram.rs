@@ -123,6 +123,7 @@ impl Settings {
                 .strip_prefix('"')
                 .and_then(|rest| rest.strip_suffix('"'));
             let value = quoted.unwrap_or(value).to_owned();
+
             match key.trim() {
                 "name" => name = Some(value),
                 "password" => settings.password = Some(value),
@@ -133,6 +134,7 @@ impl Settings {
                 _ => bail!("Unknown SCRAM configurations: {HIDDEN}"),
             }
         }
+
         settings.name = name.context("You must supply 'name' to add-scram")?;
         Ok(settings)
     }
@@ -145,6 +147,7 @@ impl Settings {
             .parse()
             .ok()
             .with_context(|| format!("Failed to parse iterations count: {}", shown_value(text)))?;
+
         let name = mechanism.constant();
         if count < ITERATIONS_MIN {
             bail!("The 'iterations' value must be >= {ITERATIONS_MIN} for add-scram using {name}");
