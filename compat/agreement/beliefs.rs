@@ -88,12 +88,9 @@ fn expected(image: &Image, broker: i32) -> Beliefs {
         all.add(Subject::Acl, &acl.resource_name, &acl.principal);
     }
     for (entity, values) in image.quotas().iter() {
-        for (key, value) in values {
-            all.add(
-                Subject::Quota,
-                format!("{:?} {key}", entity["user"].as_deref()),
-                value,
-            );
+        for (key, value) in values.iter() {
+            let user = entity.get("user").expect("only users get quotas here");
+            all.add(Subject::Quota, format!("{user:?} {key}"), value);
         }
     }
     for ((name, _), credential) in image.scram().iter() {
