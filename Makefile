@@ -265,7 +265,7 @@ upgrade: target/previous/$(PREVIOUS_RELEASE) ## a rolling upgrade from the previ
 .PHONY: page
 page: export CHROMIUM ?= $(shell command -v chromium)
 page: needs/node $(if $(BUILD),,optimised) ## the status page in headless Chromium, with axe-core and screenshots (BUILD=dir of binaries)
-	npm install --prefix target/page --no-audit --no-fund --ignore-scripts playwright-core@1.64.1 axe-core@4.14.1
+	npm install --prefix target/page --no-audit --no-fund --ignore-scripts playwright-core@1.66.1 axe-core@4.14.2
 	$(if $(CHROMIUM),,target/page/node_modules/.bin/playwright-core install --only-shell chromium)
 	BUILD=$(or $(BUILD),target/optimised) node --test-reporter=spec protocol-tests/page/test.mjs
 

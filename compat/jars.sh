@@ -3,8 +3,8 @@
 # folder is renamed when complete, so an interrupted run can be repeated.
 set -euo pipefail
 cd "$(dirname "$0")/java"
-command -v java >/dev/null || { echo "kraftd's compat tests need a JDK 17 or newer: 'java' is not in PATH." >&2; exit 1; }
-command -v javac >/dev/null || { echo "kraftd's compat tests need a JDK 17 or newer: 'javac' is not in PATH (a JRE is not enough)." >&2; exit 1; }
+command -v java >/dev/null || { echo "kraftd's compat tests need a JDK 25 or newer: 'java' is not in PATH." >&2; exit 1; }
+command -v javac >/dev/null || { echo "kraftd's compat tests need a JDK 25 or newer: 'javac' is not in PATH (a JRE is not enough)." >&2; exit 1; }
 command -v mvn >/dev/null || { echo "kraftd's compat tests need Maven to fetch Kafka's jars: 'mvn' is not in PATH." >&2; exit 1; }
 # Maven does not live long enough for the optimising compiler to pay off.
 export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"

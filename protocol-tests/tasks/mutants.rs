@@ -16,7 +16,7 @@ const CAUGHT_PERCENT_MIN: usize = 85;
 /// A mutant can allocate without end. `tidy` would catch the length of a mutated line.
 const RUNNER: &str = r#"[target."cfg(all())"]
 runner = ["bash", "-c", """ulimit -v 8000000
-case $0 in */deps/sim-*) exec $0 --seeds 40;; *) exec $0 --skip tidy::;; esac"""]
+case $0 in */out/sim-*) exec $0 --seeds 40;; *) exec $0 --skip tidy::;; esac"""]
 "#;
 
 #[derive(Default)]

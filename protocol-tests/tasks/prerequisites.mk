@@ -6,20 +6,23 @@
 RUST_VERSION := $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 TEMPORARY := $${TMPDIR:-/tmp}
 
-has.rust = cargo --version && rustc --version | cut -d' ' -f2 | cat <(echo $(RUST_VERSION)) - | sort -CV
+# Succeeds if the first version number in its input is at least this one.
+at_least = grep -oE '[0-9]+\.[0-9.]+' | sed -n 1p | cat <(echo $(1)) - | sort -CV
+
+has.rust = cargo --version && rustc --version | $(call at_least,$(RUST_VERSION))
 lacks.rust = kraftd needs Rust $(RUST_VERSION) or newer, with cargo and rustc in PATH.
 
 has.cc = echo '\#include <stdlib.h>' | $${CC:-cc} -E -
 lacks.cc = kraftd needs a C compiler with the headers of the C library (Debian: build-essential).
 
-has.java = type java jar keytool && javac --release 17 --version
-lacks.java = The tests with real Kafka need a JDK 17 or newer, with java, javac, jar and keytool in PATH.
+has.java = type java jar keytool && javac --release 25 --version
+lacks.java = The tests with real Kafka need a JDK 25 or newer, with java, javac, jar and keytool in PATH.
 
-has.maven = type mvn
-lacks.maven = The tests with real Kafka need Maven to fetch it from Maven Central: mvn is not in PATH.
+has.maven = mvn --batch-mode --version | $(call at_least,3.10)
+lacks.maven = The tests with real Kafka need Maven 3.10 or newer, with mvn in PATH, to fetch it from Maven Central.
 
-has.python = python3 --version
-lacks.python = This target needs Python 3: python3 is not in PATH.
+has.python = python3 --version | $(call at_least,3.15)
+lacks.python = This target needs Python 3.15 or newer, with python3 in PATH.
 
 has.openssl = openssl version
 lacks.openssl = This target needs OpenSSL to create certificates: openssl is not in PATH.
@@ -62,8 +65,8 @@ lacks.kubernetes = This target needs etcd, kube-apiserver and kubectl, or microm
 has.pyyaml = python3 -c 'import yaml'
 lacks.pyyaml = This target needs the Python package PyYAML.
 
-has.node = type node npm
-lacks.node = This target needs Node.js 20 or newer, with node and npm in PATH.
+has.node = type npm && node --version | $(call at_least,26)
+lacks.node = This target needs Node.js 26 or newer, with node and npm in PATH.
 
 has.valgrind = type valgrind callgrind_control
 lacks.valgrind = This target needs Valgrind: valgrind is not in PATH.

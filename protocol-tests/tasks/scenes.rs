@@ -138,7 +138,7 @@ fn build_program() -> Outcome<String> {
     cargo.arg("--message-format=json-render-diagnostics");
     let messages = output(&mut cargo, &[0])?;
 
-    let program = executables(&messages).find(|path| path.contains("/deps/compat-"));
+    let program = executables(&messages).find(|path| path.contains("/compat-"));
     Ok(program
         .ok_or("Cargo has built no program compat.")?
         .to_owned())
