@@ -52,11 +52,12 @@ demo: needs/$(BUILDING)+java+maven ## kraftd with real Kafka brokers: a failover
 	cargo build
 	@compat/demo.sh
 
-# In a plan of stages, each quoted lane runs beside the others until the word `then`.
+# In a plan of stages, each quoted lane runs beside the others until the word `then`. The unit
+# tests compute, while the others mostly wait for processes.
 .PHONY: test
 test: needs/$(WITH_KAFKA)+python+openssl $(TASKS) ## the tests without Java, and the main scenes with real Kafka 4.4 (T=filter)
 	@$(TASKS) stages $@ 'test-build' 'test-jars' \
-	  then 'unit; protocol; $(if $(T),,sim-seeds); scenes GROUP=test'
+	  then 'unit; $(if $(T),,sim-seeds)' 'protocol; scenes GROUP=test'
 
 .PHONY: quick
 quick: needs/$(BUILDING)+patch $(TASKS) ## only the tests without Java and network (T=filter)
@@ -225,7 +226,7 @@ audit: needs/cargo-audit ## check Cargo.lock against RustSec's advisories; needs
 
 .PHONY: protocol
 protocol: needs/$(BUILDING) $(TASKS) ## protocol-tests: the program, recorded traffic, Raft's traces and the rules of the tree (T=filter)
-	$(TASKS) filtered cargo test --test protocol -- --test-threads=4 $(FILTER)
+	$(TASKS) filtered cargo test --test protocol -- --test-threads=8 $(FILTER)
 
 .PHONY: sim-short
 sim-short: needs/$(BUILDING) ## the simulation of CI: 44 seeds, and each script once

@@ -53,9 +53,10 @@ macro_rules! requests {
 
             /// Encodes the body; fails if the version lacks one of the fields.
             pub(crate) fn encode(&self, out: &mut BytesMut, version: i16) -> Result<(), String> {
-                match self {
-                    $( Self::$name(request) => request.encode(out, version).map_err(|e| e.to_string()), )*
-                }
+                let encoded = match self {
+                    $( Self::$name(request) => request.encode(out, version), )*
+                };
+                encoded.map_err(|error| error.to_string())
             }
         }
 
@@ -134,7 +135,7 @@ requests! {
 
 /// The header versions of a request and its response.
 pub(crate) fn headers(key: i16, version: i16) -> (i16, i16) {
-    let api = ApiKey::try_from(key).unwrap();
+    let api = ApiKey::try_from(key).expect("a key of Kafka");
     (
         api.request_header_version(version),
         api.response_header_version(version),

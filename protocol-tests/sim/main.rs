@@ -62,7 +62,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 // `requests` finds these in the root of both crates.
-use kraftd_core::{controller, image, records, types};
+use kraftd_core::{controller, image, types};
 
 use campaign::{Case, Score, campaign};
 use scenarios::Scenario;

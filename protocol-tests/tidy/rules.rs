@@ -108,8 +108,9 @@ cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
 
 /// A step of the wall clock must change no duration.
 pub(crate) fn wall_clock(source: &Source) -> Vec<Finding> {
-    static READ: LazyLock<Regex> =
-        LazyLock::new(|| regex(r"\.wall\b|\bwall_clock\b|\b(SystemTime|Timestamp|Zoned)::now\b"));
+    static READ: LazyLock<Regex> = LazyLock::new(|| {
+        regex(r"\.wall\b|\bwall_clock\b|\b(SystemTime|Timestamp|ZonedDateTime)::now\b")
+    });
     let rows = WALL_CLOCK_READERS.lines();
     let mut readers = rows.flat_map(|row| row.split(' ').take_while(|it| *it != "|"));
     let path = source.path.strip_prefix("src/");

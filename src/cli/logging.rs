@@ -269,7 +269,7 @@ fn write_time(writer: &mut Writer<'_>) -> fmt::Result {
     let now = Timestamp::now();
     LAST.with_borrow_mut(|(second, text)| {
         if *second != now.as_second() {
-            let local = now.to_zoned(TimeZone::system());
+            let local = now.to_zoned_datetime(TimeZone::system());
             *second = now.as_second();
             *text = local.strftime("%Y-%m-%d %H:%M:%S").to_string();
         }

@@ -206,7 +206,6 @@ fn command() -> clap::Command {
 }
 
 /// Runs the command line of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     kubernetes::use_client(kraftd_shell::net::kubernetes::get);
     report::exit(run())

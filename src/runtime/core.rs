@@ -354,7 +354,10 @@ impl Core {
                 Effect::KeepOpen(peers) => self.peers.keep_open(&peers),
                 Effect::LoadSnapshot(id) => {
                     let dir = self.live.dir().to_path_buf();
-                    snapshot::spawn_load(dir, id, self.node.is_observer(), self.sender.clone());
+                    let sender = self.sender.clone();
+                    snapshot::spawn_load(dir, id, self.node.is_observer(), move |loaded| {
+                        sender.send(loaded);
+                    });
                 }
                 Effect::Publish(published) => self.publish(Arc::from(published)),
                 Effect::Halt { reason, record } => return Some(End::Halted { reason, record }),

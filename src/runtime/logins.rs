@@ -131,17 +131,8 @@ mod tests {
         let (logins, warnings) = load(LISTENER, Some(LOGIN)).unwrap();
         assert_eq!(warnings, []);
         assert!(!format!("{logins:?}").contains("hunter2"));
-        assert!(logins.own.outgoing.login.is_none());
-        assert!(
-            logins
-                .brokers
-                .unwrap()
-                .settings
-                .security
-                .outgoing
-                .login
-                .is_some()
-        );
+        assert!(logins.own.security.outgoing.login.is_none());
+        assert!(logins.brokers.unwrap().settings.outgoing.login.is_some());
     }
 
     #[test]

@@ -230,7 +230,13 @@ impl Trials {
             let sample = if is_full {
                 full_sample(trier, image, offset, broker, earlier)
             } else if is_short {
-                doubts.short_trial_sample(image, offset, broker, user(&trier.client.settings), &mut taken)
+                doubts.short_trial_sample(
+                    image,
+                    offset,
+                    broker,
+                    user(&trier.client.settings),
+                    &mut taken,
+                )
             } else {
                 continue;
             };

@@ -14,21 +14,25 @@ use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::read_ahead;
 use kraftd_shell::storage::snapshot::{self, SnapshotFile};
 
-use super::core::CoreSender;
 use super::progress::Loading;
 use super::thread;
 
 pub(super) const PANIC: &str = "Loading a snapshot panicked, which is a bug";
 
-/// Runs [`load_whole`] on a new thread, and sends the result to the core.
-pub(super) fn spawn_load(dir: PathBuf, id: OffsetAndEpoch, skips: bool, core: CoreSender) {
+/// Runs [`load_whole`] on a new thread, and passes the result to `notify`.
+pub(super) fn spawn_load(
+    dir: PathBuf,
+    id: OffsetAndEpoch,
+    skips: bool,
+    notify: impl FnOnce(Event) + Clone + Send + 'static,
+) {
     let notify = move |loaded: anyhow::Result<ReplayedSnapshot>| {
         // The core only logs the error.
         let loaded = loaded.map_err(|error| FailedSnapshotLoad {
             id,
             reason: format!("{error:#}"),
         });
-        core.send(Event::SnapshotLoaded(loaded.map(Box::new)));
+        notify(Event::SnapshotLoaded(loaded.map(Box::new)));
     };
 
     let notify_from_thread = notify.clone();

@@ -282,7 +282,7 @@ impl Generator {
         let Request::BrokerHeartbeat(mut request) = request else {
             return request;
         };
-        let known: Option<&Broker> = self.image.broker(NodeId(request.broker_id));
+        let known: Option<&Broker> = self.image.broker(NodeId(request.broker_id.0));
         if let Some(broker) = known.filter(|_| request.broker_epoch == -1) {
             request.broker_epoch = broker.epoch.0;
         }

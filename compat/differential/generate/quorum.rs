@@ -5,7 +5,7 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener};
 use kafka_protocol::messages::{
     AddRaftVoterRequest, DescribeQuorumRequest, RemoveRaftVoterRequest, UpdateRaftVoterRequest,
-    add_raft_voter_request::Listener,
+    add_raft_voter_request,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -40,7 +40,7 @@ impl Generator {
     /// The existing voter with another directory: the controller would wait for a new one.
     pub(super) fn add_voter(&mut self) -> Request {
         let listeners = ["CONTROLLER", "OTHER"].map(|name| {
-            Listener::default()
+            add_raft_voter_request::Listener::default()
                 .with_name(name.into())
                 .with_host("localhost".into())
                 .with_port(9)
@@ -48,7 +48,7 @@ impl Generator {
         let count = self.random.below(3);
         Request::AddRaftVoter(
             AddRaftVoterRequest::default()
-                .with_cluster_id(self.some_cluster().map(|id| id.to_string()))
+                .with_cluster_id(self.some_cluster())
                 .with_timeout_ms(1_000)
                 .with_voter_id(1)
                 .with_voter_directory_id(self.random.uuid())

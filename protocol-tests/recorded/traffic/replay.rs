@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use bytes::Bytes;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::BrokerHeartbeatRequest;
-use kafka_protocol::protocol::Decodable;
+use kafka_protocol::protocol::{Decodable as _, Encodable as _};
 
 use super::allowed::{DIFFERENCES, LEFT_OUT, adjust};
 use super::log::Log;
@@ -111,9 +111,9 @@ impl Replay {
             ours = self.exchange(frame, &header, &named);
         }
         if sent.api == "BrokerHeartbeat" {
-            let broker = BrokerHeartbeatRequest::decode(&named, sent.version).unwrap();
+            let broker = BrokerHeartbeatRequest::decode(&mut named.clone(), sent.version).unwrap();
             let beat = (frame.clone(), header, named);
-            self.beats.insert(broker.broker_id, beat);
+            self.beats.insert(broker.broker_id.0, beat);
         }
         let is_newest = RELEASES.last() == Some(&&*self.release);
         let adjust = |api: &str, response: &mut _| adjust(api, response, is_newest);
@@ -133,7 +133,8 @@ impl Replay {
     /// The body of a request with kraftd's values.
     fn renamed(&mut self, sent: &Sent) -> Bytes {
         if sent.api == "BrokerHeartbeat" {
-            let mut request = BrokerHeartbeatRequest::decode(&sent.body, sent.version).unwrap();
+            let mut request =
+                BrokerHeartbeatRequest::decode(&mut sent.body.clone(), sent.version).unwrap();
             self.follow();
             request.broker_epoch = self.bindings.epoch(request.broker_epoch);
             request.current_metadata_offset = self.offset(request.current_metadata_offset);
@@ -156,7 +157,7 @@ impl Replay {
     /// Waits a moment while the running brokers send heartbeats.
     fn pass_time(&mut self) {
         for (frame, header, body) in self.beats.clone().into_values() {
-            let request = BrokerHeartbeatRequest::decode(&body, frame.version).unwrap();
+            let request = BrokerHeartbeatRequest::decode(&mut body.clone(), frame.version).unwrap();
             if !request.want_shut_down {
                 self.exchange(&frame, &header, &body);
             }

@@ -131,7 +131,7 @@ impl<'a> Phantoms<'a> {
             3 => request.features[feature].max_supported_version = 0,
             4 => request.features[feature].min_supported_version = 1,
             5 => drop(request.features.remove(feature)),
-            6 => request.features.truncate(0),
+            6 => request.features.clear(),
             7 => request.features.retain(|it| &*it.name == METADATA_VERSION),
             _ => {}
         }

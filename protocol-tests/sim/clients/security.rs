@@ -39,7 +39,7 @@ pub(super) fn draw(rng: &mut SplitMix, settings: &Settings) -> (i16, Request) {
                 .with_resource_type_filter(pick(rng, &[1, GROUP]))
                 .with_resource_name_filter(pick(rng, &[None, Some("g"), Some("group")]).map(text))
                 .with_pattern_type_filter(pick(rng, &[1, 2, 2, 3, 4]))
-                .with_principal_filter(Some(user).filter(|_| rng.below(2) == 0))
+                .with_principal_filter((rng.below(2) == 0).then_some(user))
                 .with_host_filter(pick(rng, &[None, None, Some("*")]).map(text))
                 .with_operation(pick(rng, &[1, 1, 3]))
                 .with_permission_type(pick(rng, &[1, 1, 3]));

@@ -54,7 +54,7 @@ pub(crate) fn holds(request: &Request, reply: &Reply, images: &[Image]) {
             });
         }
         (Request::BrokerHeartbeat(request), Reply::BrokerHeartbeat(reply)) => {
-            let id = NodeId(request.broker_id);
+            let id = NodeId(request.broker_id.0);
             images.show(&(request, reply), |image| {
                 let found = image.broker(id).map(|it| (it.epoch.0, it.fenced));
                 let leads = || image.partitions_with_leader(id).next().is_some();

@@ -49,7 +49,7 @@ impl World {
         if let node::Request::Controller { request, .. } = &call.request
             && let Request::BrokerHeartbeat(it) = request
         {
-            let beat = (epoch, it.broker_id, it.broker_epoch);
+            let beat = (epoch, it.broker_id.0, it.broker_epoch);
             self.laws.guard.arrived(beat, it.want_shut_down, self.now);
             if it.want_shut_down {
                 self.show_health_to_guard();
@@ -105,7 +105,7 @@ impl World {
         let images = self.laws.images.between(open.from, to);
         replies_true::holds(request, reply, images);
         if let (Request::BrokerHeartbeat(it), Caller::Broker(..)) = (request, open.by) {
-            let beat = (process.node.raft().epoch(), it.broker_id, it.broker_epoch);
+            let beat = (process.node.raft().epoch(), it.broker_id.0, it.broker_epoch);
             let (guard, times) = (&mut self.laws.guard, (open.arrived, self.now));
             if let Some(event) = guard.answered(beat, it.want_shut_down, times, images) {
                 self.count(event);

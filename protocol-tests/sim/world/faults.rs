@@ -127,9 +127,9 @@ impl World {
         let time = self.now;
         self.trace
             .line(time, "network", format_args!("{what}: {one} {other}"));
-        for a in 0..nodes {
-            for b in 0..nodes {
-                self.cuts[a][b] = a != b && is_cut(a, b);
+        for (a, cuts) in self.cuts.iter_mut().enumerate().take(nodes) {
+            for (b, cut) in cuts.iter_mut().enumerate().take(nodes) {
+                *cut = a != b && is_cut(a, b);
             }
         }
         let lasts = self.config.cut_ms.draw(&mut self.rng.faults);

@@ -109,7 +109,7 @@ impl World {
         });
         let file = any(rng, files)?;
         let bits = 8 * disk.memory.content(&file)?.len() as u64;
-        let bit = Some(rng.below(bits)).filter(|_| bits > 0)?;
+        let bit = (bits > 0).then_some(rng.below(bits))?;
         let block = |bytes: usize| {
             let start = bit as usize / 8 / bytes * bytes;
             Change::Zeros(start..start + bytes)

@@ -5,6 +5,7 @@
 //! reported on stderr and causes exit code 1, except a torn tail, where a process may be writing.
 //! `--verify` prints findings instead and returns 2 if there are any.
 
+mod args;
 mod print;
 mod read;
 mod select;
@@ -13,55 +14,21 @@ mod tests;
 mod verify;
 
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
-use clap::Args;
 use kraftd_common::Failure;
 use kraftd_core::records::batch::Batch;
 use kraftd_shell::storage::reader::{DamageKind, Item, MetadataFile, Source};
 
+pub(super) use self::args::DumpArgs;
 use self::print::Printer;
 use self::read::{Read, read};
-use self::select::{Offsets, Selection, Type};
-use super::addresses::FetchArgs;
+use self::select::Selection;
 use super::progress::Progress;
 use super::remote::Remote;
-use super::{path, report};
+use super::report;
 use crate::observer::source::origin::Origin;
-
-/// Arguments of `dump`.
-#[derive(Clone, Debug, Default, Args)]
-pub(super) struct DumpArgs {
-    /// Log directories, __cluster_metadata-0 directories, backups, segments (*.log) or checkpoints
-    /// (*.checkpoint).
-    #[arg(value_name = "PATH", required_unless_present = "address")]
-    #[arg(conflicts_with = "address")]
-    #[arg(value_parser = path::parser())]
-    pub(super) paths: Vec<PathBuf>,
-    /// Print one JSON line for each batch, with its records, and for each damaged range.
-    #[arg(long)]
-    pub(super) json: bool,
-    /// Only records from offset A to B, inclusive; either may be omitted. In a checkpoint, offsets
-    /// start at 0.
-    #[arg(long, value_name = "A..B", allow_hyphen_values = true)]
-    pub(super) offsets: Option<Offsets>,
-    /// Only records of this type, such as TOPIC_RECORD, topic, acl or LeaderChange; may be
-    /// repeated.
-    #[arg(long = "type", value_name = "TYPE")]
-    pub(super) types: Vec<Type>,
-    /// Only records of this topic, matched by name or by any topic id it has had.
-    #[arg(long, value_name = "NAME")]
-    pub(super) topic: Option<String>,
-    /// Check checksums, offsets, epochs, counts and every record, and print what is wrong.
-    #[arg(long, conflicts_with_all = ["offsets", "types", "topic"])]
-    pub(super) verify: bool,
-    /// Print passwords and credentials.
-    #[arg(long)]
-    pub(super) show_secrets: bool,
-    #[command(flatten)]
-    pub(super) fetch: FetchArgs,
-}
 
 /// The exit code of `--verify` with findings.
 const FOUND: u8 = 2;

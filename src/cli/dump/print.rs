@@ -11,7 +11,7 @@ use kraftd_shell::storage::reader::{Damage, DamageKind, MetadataFile, Role};
 use kraftd_shell::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use serde_json::{Map, Value, json};
 
-use super::DumpArgs;
+use super::args::DumpArgs;
 use super::read::Read;
 use crate::observer::tree::secrets::is_secret_config;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use kraftd_core::types::format::{form, list};
 use kraftd_core::types::{Offset, PortState, ReplicaKey, majority};
-use kraftd_shell::server::brokers::port_states;
+use kraftd_shell::client::brokers::port_states;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::fs::lock;

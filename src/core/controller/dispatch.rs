@@ -28,7 +28,7 @@ pub fn decide(
         Request::AlterPartitionReassignments(body) => reassign::decide(view, soft, body),
         Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, soft, body),
         Request::BrokerHeartbeat(body) => {
-            let broker = NodeId(body.broker_id);
+            let broker = NodeId(body.broker_id.0);
             soft.safeguards
                 .on_heartbeat_principal(view, broker, context);
             heartbeat::decide(view, soft, body)

@@ -28,14 +28,14 @@ pub(super) enum DirectoryRef {
     Id(Uuid),
 }
 
-pub(super) type DirectoryRefs = SmallVec<[DirectoryRef; 3]>;
+pub(super) type DirectoryRefs = SmallVec<DirectoryRef, 3>;
 
 /// The directories of the replicas of a partition.
-pub type Directories = SmallVec<[Uuid; 4]>;
+pub type Directories = SmallVec<Uuid, 4>;
 
 /// The directories that replicas on each broker have had, in the order of their first use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<[Uuid; 2]>, FixedState>>);
+pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<Uuid, 2>, FixedState>>);
 
 impl KnownDirectories {
     /// Returns the compact form of a broker's directory id. A new directory is added to the

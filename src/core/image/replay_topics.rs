@@ -298,7 +298,7 @@ fn changed_row(
         row.isr = pools.intern_isr(replicas, record.isr.as_deref().unwrap_or(&old_isr));
         rare_fields.directories = pools.intern_directories(replicas, &directories);
     } else if let Some(isr) = &record.isr {
-        let replicas = BrokerList::from_slice(pools.replicas.value(row.replicas));
+        let replicas = BrokerList::from(&pools.replicas.value(row.replicas)[..]);
         row.isr = pools.intern_isr(&replicas, isr);
     }
 

@@ -68,7 +68,7 @@ impl From<&Self> for RareFields {
 }
 
 /// Broker ids. Up to four are stored inline, which makes lookups in a large pool faster.
-pub(super) type BrokerList = SmallVec<[i32; 4]>;
+pub(super) type BrokerList = SmallVec<i32, 4>;
 
 /// The interned values that partition rows refer to by id. In each pool, id 0 is the empty value.
 #[derive(Clone, Debug)]

@@ -121,7 +121,7 @@ impl Scan<'_> {
                 .leader_filters
                 .next_slot_with_broker(&mut self.slots, id.0),
         });
-        let slots: SmallVec<[usize; TOPICS_PER_GROUP]> = slots.take(TOPICS_PER_GROUP).collect();
+        let slots: SmallVec<usize, TOPICS_PER_GROUP> = slots.take(TOPICS_PER_GROUP).collect();
         let topics_with_slots = slots
             .iter()
             .filter_map(|slot| Some((*slot, topics.topic_in_slot(*slot)?)));
@@ -141,7 +141,7 @@ impl Scan<'_> {
             let mut rows = topic.first_chunk_rows().iter();
             Some(rows.find(|row| row_filter.admits(row))?.replicas)
         };
-        let list_ids: SmallVec<[u32; TOPICS_PER_GROUP]> = self
+        let list_ids: SmallVec<u32, TOPICS_PER_GROUP> = self
             .loaded_topics
             .iter()
             .filter_map(first_replica_list_id)

@@ -19,7 +19,7 @@ pub(super) struct NewRows {
     topic_id: Uuid,
     /// The partition index of the first new row.
     first_index: usize,
-    rows: SmallVec<[PartitionRow; 16]>,
+    rows: SmallVec<PartitionRow, 16>,
     /// The topic's Bloom filter of brokers, with the brokers of the new partitions added.
     broker_filter: TopicBrokerFilter,
     /// The topic's Bloom filter of leaders, with the leaders of the new partitions added.
@@ -255,7 +255,7 @@ impl Topics {
         let old_replicas = old_row.map_or(&[][..], |old_row| {
             self.pools.replicas.value(old_row.replicas)
         });
-        let mut new_brokers = SmallVec::<[i32; 8]>::new();
+        let mut new_brokers = SmallVec::<i32, 8>::new();
         for ids in broker_lists {
             for id in *ids {
                 row.broker_filter.add(*id);

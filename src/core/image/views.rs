@@ -73,7 +73,7 @@ pub struct Partition<'a> {
 }
 
 /// An owned list of broker ids, which is not interned.
-type BrokerIds = smallvec::SmallVec<[i32; 4]>;
+type BrokerIds = smallvec::SmallVec<i32, 4>;
 
 /// A copy of a [`Partition`] that can outlive its image.
 #[derive(Clone, Debug, Default)]

@@ -111,7 +111,7 @@ const TAGS_BYTES: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct TagWriter {
     scratch: Vec<u8>,
-    fields: SmallVec<[(u32, std::ops::Range<usize>); 4]>,
+    fields: SmallVec<(u32, std::ops::Range<usize>), 4>,
 }
 
 impl TagWriter {
@@ -227,6 +227,7 @@ macro_rules! message {
             }
         }
 
+        #[allow(unused_mut, unused_variables, reason = "not every structure has fields")]
         impl $crate::records::wire::Wire for $name {
             fn put(
                 &self,
@@ -246,8 +247,6 @@ macro_rules! message {
                         });
                     }
                 })*
-                let _ = &unset;
-                #[allow(unused_mut, reason = "not every structure has fields")]
                 let mut tags = $crate::records::schema::TagWriter::default();
                 $(
                     let field = message!(@field $field $since [$($until)?] [$($tag)?]);
@@ -287,7 +286,6 @@ macro_rules! message {
                             return Ok(true);
                         }
                     )*
-                    let _ = tag;
                     Ok(false)
                 })?;
                 value.unknown_tags = unknown;
@@ -295,7 +293,6 @@ macro_rules! message {
             }
 
             fn json(&self, version: i16) -> serde_json::Value {
-                #[allow(unused_mut, reason = "not every structure has fields")]
                 let mut map = serde_json::Map::new();
                 let unset = Self::default();
                 $({
@@ -308,7 +305,6 @@ macro_rules! message {
                         map.insert(field.json_name(), self.$field.json(version));
                     }
                 })*
-                let _ = (unset, version);
                 serde_json::Value::Object(map)
             }
 

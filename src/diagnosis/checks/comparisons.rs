@@ -1,7 +1,6 @@
 //! The controller compares the replicas' logs before an election after an unclean shutdown. These
 //! rules report which brokers a running comparison waits for, and how past comparisons ended.
 
-use kraftd_core::image::Broker;
 use kraftd_core::keys::COMPARE_MS;
 use kraftd_core::records::comparison::Doubt;
 use kraftd_core::types::format::{age_ms, clock, count, examples};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::controller::partitions::stop::blocks_writes;
-use kraftd_core::image::{Broker, FoundPartition, Partition};
+use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd_core::node::Replica;
 use kraftd_core::types::format::{count, form};

@@ -9,7 +9,7 @@ const FORMER_MEMBERS_MAX: usize = 16;
 pub(crate) struct IsrOrder {
     /// The current ISR members, followed by the former members from the latest to the earliest
     /// exit. Empty if the ISR is unknown.
-    brokers: SmallVec<[i32; 4]>,
+    brokers: SmallVec<i32, 4>,
     /// A bit mask with one bit for each position in `brokers`. A bit is set if its broker left the
     /// ISR earlier than the broker at the previous position, and clear if both have the same rank.
     rank_boundary_bits: u64,

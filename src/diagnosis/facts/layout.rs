@@ -101,7 +101,7 @@ pub(crate) fn is_obsolete_config_value(resource_type: i8, key: &str, value: &str
 /// A set of weaknesses, found in a whole topic, in its configs or in one of its partitions.
 #[derive(Default)]
 pub(super) struct Weaknesses {
-    pub(super) kinds: SmallVec<[Weakness; 10]>,
+    pub(super) kinds: SmallVec<Weakness, 10>,
     /// The number of replicas of the first partition that was checked, for comparison with the
     /// other partitions.
     replica_count: Option<usize>,
@@ -272,7 +272,7 @@ impl ClusterLayout {
     /// How the replicas are spread over the racks. `None` if any replica's rack is unknown.
     fn rack_usage(&self, replicas: &[i32]) -> Option<RackUsage> {
         let mut usage = RackUsage::default();
-        let mut seen_racks: SmallVec<[usize; 8]> = SmallVec::new();
+        let mut seen_racks: SmallVec<usize, 8> = SmallVec::new();
         for id in replicas {
             let rack = *self.rack_index_by_broker.get(id)?;
             seen_racks.push(rack);

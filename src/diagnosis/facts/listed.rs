@@ -79,7 +79,7 @@ pub struct PartitionList {
     /// `__consumer_offsets`. Internal topics sort last and are dropped first from a full list, so
     /// they are counted separately.
     coordinator_partition_counts: [usize; CoordinatorTopic::ALL.len()],
-    indexes_by_topic: Arc<BTreeMap<TopicKey, SmallVec<[i32; 4]>>>,
+    indexes_by_topic: Arc<BTreeMap<TopicKey, SmallVec<i32, 4>>>,
 }
 
 impl PartitionList {

@@ -48,7 +48,7 @@ pub fn encode(brokers: &Brokers, warn_percent: i64) -> Bytes {
 
 /// Returns `None` if the report would be too large.
 fn serialize(brokers: &Brokers) -> Option<Bytes> {
-    let uncompressed = postcard::to_allocvec(brokers).ok()?;
+    let uncompressed = postcard::to_vec(brokers).ok()?;
     let report = block::compress_prepend_size(&uncompressed);
 
     let fits = uncompressed.len() <= UNCOMPRESSED_BYTES_MAX && report.len() <= REPORT_BYTES_MAX;
@@ -181,9 +181,13 @@ mod tests {
 
     #[test]
     fn layout_changes_only_with_a_new_tag() {
-        let bytes = postcard::to_allocvec(&sample()).unwrap();
+        let bytes = postcard::to_vec(&sample()).unwrap();
         let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:x}")));
-        assert_eq!(hex, "PIN");
+        let pinned = concat!(
+            "11200000100000010034120180100000024516501000001000",
+            "0000000156010001000001117416b1311320126816f1101207",
+        );
+        assert_eq!(hex, pinned);
     }
 
     #[test]

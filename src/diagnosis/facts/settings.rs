@@ -135,7 +135,6 @@ pub fn broker_settings_from(described_configs: &Layers) -> Settings {
                 .map(|layer| truncated_value(&layer.value))
                 .unwrap_or_default(),
             is_in_file: effective_layer.is_some_and(|layer| layer.place == Place::File),
-            ..Setting::default()
         })
     });
 
@@ -147,7 +146,6 @@ pub fn broker_settings_from(described_configs: &Layers) -> Settings {
         overridden: overridden_properties
             .take(OVERRIDDEN_PROPERTIES_MAX)
             .collect(),
-        ..Settings::default()
     }
 }
 
@@ -167,7 +165,6 @@ fn voter_ids_setting(described_configs: &Layers) -> Option<Setting> {
         key: VOTER_IDS_KEY.to_owned(),
         value,
         is_in_file: property.place == Place::File,
-        ..Setting::default()
     })
 }
 
@@ -209,6 +206,5 @@ fn overridden_property(layers: &[Layer]) -> Option<Overridden> {
         winning_key: truncated_value(&dynamic_config.key),
         winning_value: truncated_value(&dynamic_config.value),
         is_of_cluster: dynamic_config.place == Place::Cluster,
-        ..Overridden::default()
     })
 }

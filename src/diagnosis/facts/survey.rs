@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kraftd_core::controller::configs::min_isr::{MinIsr, MinIsrDefaults};
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::image::{FoundPartition, Image, Partition};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::by_shape::ShapeCache;
 use super::condition::Condition;
@@ -118,9 +118,9 @@ impl PartitionSurvey {
 #[derive(Default)]
 struct PartitionTrouble {
     /// The conditions that apply to the partition, the worst first.
-    conditions: SmallVec<[Condition; 4]>,
+    conditions: SmallVec<Condition, 4>,
     /// The causes of the worst condition.
-    causes: SmallVec<[Cause; 4]>,
+    causes: SmallVec<Cause, 4>,
     is_stuck: bool,
 }
 
@@ -153,12 +153,12 @@ impl PartitionTrouble {
 }
 
 /// Why a partition is offline, or lacks replicas in its ISR.
-fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
+fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<Cause, 4> {
     let is_offline = partition.leader() < 0;
     let missing_replicas = partition.replicas().iter().copied().filter(|id| {
         is_offline || !(partition.isr().contains(id) || partition.adding().contains(id))
     });
-    let (running_replicas, mut down_replicas): (SmallVec<[i32; 4]>, SmallVec<[i32; 4]>) =
+    let (running_replicas, mut down_replicas): (SmallVec<i32, 4>, SmallVec<i32, 4>) =
         missing_replicas.partition(|id| image.may_lead(partition, *id));
 
     // If a replica that could be elected is down, the offline partition is waiting for such a
@@ -176,7 +176,7 @@ fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<[Cause; 4]> {
         && down_replicas.is_empty()
         && running_replicas.len() > 1
     {
-        return smallvec![Cause::NoFollowerInSync(partition.leader())];
+        return SmallVec::from([Cause::NoFollowerInSync(partition.leader())]);
     }
 
     let cause_for_replica = |id| match ReplicaPhase::of(image, partition, id) {

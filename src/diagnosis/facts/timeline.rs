@@ -90,7 +90,7 @@ struct PartitionHistory {
     isr_order: IsrOrder,
     /// The sizes through which the ISR has shrunk, each with its start time. The largest size is
     /// first, and the current size is last.
-    isr_sizes: SmallVec<[IsrSize; 1]>,
+    isr_sizes: SmallVec<IsrSize, 1>,
     unusual_states: Option<Box<UnusualStates>>,
 }
 
@@ -518,7 +518,7 @@ impl Timeline {
                 .reassigning_since = is_reassigning.then_some(time);
         }
 
-        let old_isr = SmallVec::<[i32; 4]>::from_slice(history.isr());
+        let old_isr = SmallVec::<i32, 4>::from(history.isr());
         if let Some(replicas) = &change.replicas {
             history
                 .isr_order

@@ -17,7 +17,7 @@ use foldhash::fast::FixedState;
 use indexmap::IndexSet;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::safeguards::SafeguardPolicy;
-use kraftd_core::image::{Broker, FoundPartition, Image, Partition, TopicRef};
+use kraftd_core::image::{FoundPartition, Image, Partition, TopicRef};
 use kraftd_core::types::NodeId;
 use smallvec::SmallVec;
 
@@ -267,7 +267,7 @@ fn current_assignment(
         .replicas()
         .iter()
         .filter(|id| !removing_ids.contains(id));
-    let replicas: SmallVec<_> = kept_ids.filter_map(|id| ids.get_index_of(id)).collect();
+    let replicas: SmallVec<_, _> = kept_ids.filter_map(|id| ids.get_index_of(id)).collect();
 
     // A reassignment must not include a broker that is down or cordoned. So a partition with a
     // replica on such a broker cannot change, unless the broker is being drained or a lower

@@ -44,7 +44,7 @@ pub struct Request<'a> {
 pub struct Reassignment<'a> {
     pub partition: FoundPartition<'a>,
     /// The target replicas, with the preferred leader first.
-    pub replicas: SmallVec<[i32; 4]>,
+    pub replicas: SmallVec<i32, 4>,
 }
 
 impl Reassignment<'_> {

@@ -58,12 +58,12 @@ impl PlannedBroker {
 
 /// The replica assignment of one partition, including the plan's changes so far.
 pub(super) struct Assignment {
-    pub(super) replicas: SmallVec<[usize; 4]>,
+    pub(super) replicas: SmallVec<usize, 4>,
     /// The size of one replica of the partition, or 0 if it is unknown.
     pub(super) replica_bytes: i64,
     /// The brokers that have the partition's data before the plan. Empty if the partition's size is
     /// unknown.
-    pub(super) brokers_with_data: SmallVec<[usize; 4]>,
+    pub(super) brokers_with_data: SmallVec<usize, 4>,
     /// Whether this is the first partition of its topic. The topic's other partitions follow
     /// directly in [`Placement::assignments`].
     pub(super) begins_topic: bool,
@@ -660,7 +660,7 @@ fn resized_replicas(
     brokers: &[PlannedBroker],
     topic_counts: &[usize],
     keep_priority: impl Fn(i32) -> u8,
-) -> SmallVec<[usize; 4]> {
+) -> SmallVec<usize, 4> {
     let load_of = |broker: usize| (topic_counts[broker], brokers[broker].replica_count);
     let mut replicas = assignment.replicas.clone();
 

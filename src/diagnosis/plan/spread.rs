@@ -41,7 +41,7 @@ const BROKER_TOTAL_COST: i64 = 1 << 36;
 const COPY_COST: i64 = 1 << 24;
 
 /// Returns the brokers that have a partition's replicas before the plan.
-pub(super) type OriginalReplicas<'a> = &'a dyn Fn(usize) -> SmallVec<[usize; 4]>;
+pub(super) type OriginalReplicas<'a> = &'a dyn Fn(usize) -> SmallVec<usize, 4>;
 
 /// Spreads each topic evenly over the brokers, in a placement that already reaches the plan's goal.
 ///

@@ -61,7 +61,7 @@ fn brokers_that_fail_alike_point_to_what_they_share() {
     for (id, topic) in (1..).zip(["a", "b", "c"]) {
         assert!(!cluster.checks().contains(&"replication-broken"));
         cluster.isr(topic, &[id]);
-        let progress = vec![crate::facts::readings::Progress {
+        let progress = vec![facts::readings::Progress {
             broker: id,
             lag: 5,
             is_stuck: true,

@@ -313,7 +313,7 @@ fn transaction_is_not_aborted_while_its_coordinator_cannot_write() {
     let mut cluster = Cluster::new("--");
     cluster.topic(TRANSACTIONS, &[&[2]]);
     cluster.topic("t", &[&[1]]);
-    let stall = crate::facts::readings::Stall {
+    let stall = facts::readings::Stall {
         topic: "t".into(),
         index: 0,
         leader_epoch: 0,

@@ -391,7 +391,7 @@ fn full_disk_is_no_lost_replica() {
             .concat()
             .contains("recreate the partition empty")
     );
-    let full = crate::facts::readings::Disk {
+    let full = facts::readings::Disk {
         broker: 2,
         ..Default::default()
     };

@@ -37,7 +37,7 @@ pub(super) const BEGAN: usize = 8;
 pub(super) const COMPLETED: usize = 9;
 const CANCELLED: usize = 10;
 
-pub(super) type BrokerIds = SmallVec<[i32; 4]>;
+pub(super) type BrokerIds = SmallVec<i32, 4>;
 
 /// The effect of one change of a partition.
 #[derive(Clone, Copy, Debug)]

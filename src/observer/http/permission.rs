@@ -60,7 +60,9 @@ pub(super) fn answer(facts: &Facts, settings: &Settings, query: &Query) -> Resul
     question
         .allows_without_acl
         .get_or_insert(allows_without_acl);
-    (question.super_users).get_or_insert_with(|| rules.super_users.clone());
+    question
+        .super_users
+        .get_or_insert_with(|| rules.super_users.clone());
     let mut answer = facts.seen.access(&question);
     answer.assumptions.push(ASSUMED_RULES.to_owned());
     Ok(answer)

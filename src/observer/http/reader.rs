@@ -185,6 +185,7 @@ impl Reader {
             if follower.position() > before {
                 step_count += 1;
             } else if Instant::now() < deadline {
+                #[expect(clippy::disallowed_methods, reason = "the file gives no signal")]
                 std::thread::sleep(DISK_PAUSE);
             } else {
                 break;

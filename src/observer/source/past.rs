@@ -142,7 +142,7 @@ fn parse_time(text: &str, now: Timestamp) -> Option<i64> {
 
     let utc = |text: &str| {
         let local: civil::DateTime = text.parse().ok()?;
-        let zoned = local.to_zoned(TimeZone::UTC).ok()?;
+        let zoned = local.to_zoned_datetime(TimeZone::UTC).ok()?;
         Some(zoned.timestamp().as_millisecond())
     };
 

@@ -116,7 +116,6 @@ impl<'a> View<'a> {
     }
 
     /// The nodes in a directory, sorted by name, number or id, created on demand.
-    #[must_use]
     pub fn children(self, directory: Directory<'a>) -> Children<'a> {
         let image = self.settled();
         match directory {

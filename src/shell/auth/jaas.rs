@@ -150,7 +150,7 @@ mod tests {
             ["p", "s", "c"]
         );
         assert!(
-            found(text, OAUTH, false)
+            found(text, oauth::LOGIN_MODULE, false)
                 .unwrap_err()
                 .contains("has no entry for M")
         );

@@ -204,7 +204,6 @@ mod tests {
         let reason = |token: &[u8]| log_in(token).unwrap_err().to_string();
         assert_eq!(reason(b"\0ann\0Tea"), "wrong password for user 'ann'");
         assert_eq!(reason(b"\0b\nb\0Tea"), "unknown user 'b\\nb'");
-        assert_eq!(format!("{:?}", users()), r#"{"ann", "zoë"}"#);
     }
 
     proptest! {

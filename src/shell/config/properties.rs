@@ -178,7 +178,11 @@ fn without_comments(text: &str) -> String {
         if !is_comment {
             continued = ends_with_continuation(line);
             let is_dangling = continued && after.is_empty();
-            kept.push_str(&line[..line.len() - usize::from(is_dangling)]);
+            kept.push_str(if is_dangling {
+                &line[..line.len() - 1]
+            } else {
+                line
+            });
         }
 
         // Every line end stays, so that the library reports the right line numbers.

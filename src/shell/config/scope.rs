@@ -269,7 +269,8 @@ mod tests {
                 .map(|(key, text)| ((*key).to_owned(), Secret((*text).to_owned())))
                 .collect(),
             jaas: None,
-            client: None,
+            peers: PeerKind::Controllers,
+            has_client_names: false,
         }
     }
 

@@ -37,7 +37,7 @@ impl Links {
             Request::Controller {
                 request: controller::Request::BrokerHeartbeat(heartbeat),
                 ..
-            } => (NodeId(heartbeat.broker_id), HEARTBEATS),
+            } => (NodeId(heartbeat.broker_id.0), HEARTBEATS),
             Request::Raft {
                 request: raft::Request::Fetch(fetch),
                 ..

@@ -74,7 +74,7 @@ pub(crate) async fn bind(
     };
 
     let limits = ListenerLimits {
-        prefix: format!("listener.name.{}.", endpoint.name.to_lowercase()),
+        prefix: kraftd_core::keys::listener_prefix(&endpoint.name),
         slots: Slots::new(listener.connections_max),
         rate: Rate::new(listener.connection_rate_max),
         file_limits: (listener.connections_max, listener.connection_rate_max),

@@ -1,5 +1,5 @@
-//! The authentication of a connection to a SASL listener (KIP-43, KIP-152, KIP-368): which requests are
-//! allowed in which phase.
+//! The authentication of a connection to a SASL listener (KIP-43, KIP-152, KIP-368): which requests
+//! are allowed in which phase.
 //!
 //! ```text
 //! Start -> VersionsKnown -> Exchange -> LoggedIn -> (Exchange -> LoggedIn) ...

@@ -160,7 +160,7 @@ impl Doubts {
     pub(super) fn note_sign(&mut self, request: &Request, reply: Option<&Reply>, now: u64) {
         let id = match request {
             Request::BrokerRegistration(request) => request.broker_id.0,
-            Request::BrokerHeartbeat(request) => request.broker_id,
+            Request::BrokerHeartbeat(request) => request.broker_id.0,
             _ => return,
         };
         self.signs.insert(id, now);

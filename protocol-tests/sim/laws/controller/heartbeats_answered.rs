@@ -53,10 +53,10 @@ pub(super) fn activated(it: &Decision<'_>, soft: &mut Soft) {
 
 /// An overloaded controller still notes the heartbeat.
 pub(super) fn refused(it: &Decision<'_>, soft: &mut Soft, request: &BrokerHeartbeatRequest) {
-    let (id, epoch) = (request.broker_id, request.broker_epoch);
+    let (id, epoch) = (request.broker_id.0, request.broker_epoch);
     if model::broker(it.before, id).is_some_and(|broker| broker.epoch.0 == epoch) {
-        soft.evidence.remove(&request.broker_id);
-        soft.crashed.remove(&request.broker_id);
+        soft.evidence.remove(&request.broker_id.0);
+        soft.crashed.remove(&request.broker_id.0);
         soft.contacts.insert((id, epoch), it.now.instant.0);
         soft.first_sessions.remove(&id);
         let requests = soft.requests.entry((id, epoch)).or_default();
@@ -137,7 +137,7 @@ fn is_behind_as_sick(
     request: &BrokerHeartbeatRequest,
     is_fenced: bool,
 ) -> bool {
-    let id = request.broker_id;
+    let id = request.broker_id.0;
     if !is_fenced || !may_act(it.before, it.settings) || !listed(it.before).contains(&id) {
         soft.sick_offsets.remove(&id);
         return false;
@@ -151,7 +151,7 @@ pub(super) fn holds(
     request: &BrokerHeartbeatRequest,
     reply: &BrokerHeartbeatResponse,
 ) {
-    let id = request.broker_id;
+    let id = request.broker_id.0;
     let [old, new] = [it.before, it.after].map(|it| model::broker(it, id).expect("a broker"));
     let registered = it.before.registered_at(old.id).expect("a registration").0;
     // A snapshot has only the offset of its end for all registrations.
@@ -215,7 +215,7 @@ fn check_directories(
     request: &BrokerHeartbeatRequest,
     failed: &[Uuid],
 ) {
-    let id = request.broker_id;
+    let id = request.broker_id.0;
     let [old, new] = [it.before, it.after].map(|it| model::broker(it, id).expect("a broker"));
     let mut left = old.directories.clone();
     left.retain(|it| !failed.contains(it));

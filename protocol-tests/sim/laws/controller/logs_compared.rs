@@ -341,13 +341,13 @@ pub(super) fn queried(it: &mut Decision<'_>, query: &LogQuery) {
 
 pub(super) fn beats(decision: &mut Decision<'_>, request: &Request) {
     if let Request::BrokerHeartbeat(beat) = request
-        && let Some(broker) = model::broker(decision.before, beat.broker_id)
+        && let Some(broker) = model::broker(decision.before, beat.broker_id.0)
         && broker.is_active()
         && broker.epoch.0 == beat.broker_epoch
         && wait_ms(decision.before, decision.settings) > 0
     {
         let runs = &mut decision.doubts.runs;
-        runs.beats(beat.broker_id, beat.broker_epoch, decision.now.instant.0);
+        runs.beats(beat.broker_id.0, beat.broker_epoch, decision.now.instant.0);
     }
 }
 

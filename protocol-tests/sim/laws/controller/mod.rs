@@ -347,7 +347,7 @@ fn check_request(
     }
     let reply = outcome.and_then(|it| it.as_ref().ok());
     let sender = match request {
-        Request::BrokerHeartbeat(it) => Some((it.broker_id, it.broker_epoch)),
+        Request::BrokerHeartbeat(it) => Some((it.broker_id.0, it.broker_epoch)),
         Request::AlterPartition(it) => Some((it.broker_id.0, it.broker_epoch)),
         Request::AllocateProducerIds(it) => Some((it.broker_id.0, it.broker_epoch)),
         Request::AssignReplicasToDirs(it) => Some((it.broker_id.0, it.broker_epoch)),

@@ -10,6 +10,7 @@ use kraftd_core::records::{
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use serde_json::{Value, json};
 
+use super::args::{Offsets, Type};
 use super::*;
 
 fn fixture(name: &str) -> PathBuf {

@@ -78,7 +78,7 @@ pub struct StopEffect {
     pub state_after: ForecastState,
     /// The replicas to wait for, because they are down or not in the ISR. `None` unless the outcome
     /// is harmful and would be different with all replicas in sync.
-    pub out_of_sync_replicas: Option<SmallVec<[i32; 4]>>,
+    pub out_of_sync_replicas: Option<SmallVec<i32, 4>>,
     /// Whether all stopping replicas are on brokers so sick that the partition cannot use them, and
     /// stopping them risks no data. The outcome then does not count against the stop.
     pub stops_only_sick_brokers: bool,

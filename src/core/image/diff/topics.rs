@@ -127,7 +127,7 @@ fn compare_partitions<'a>(
 ) -> Vec<Change<PartitionId, Partition<'a>>> {
     let old_topic = old.topic_ref(before);
     let new_topic = new.topic_ref(after);
-    let mut indexes: SmallVec<[i32; 32]> = before.unshared_indexes(after).collect();
+    let mut indexes: SmallVec<i32, 32> = before.unshared_indexes(after).collect();
     indexes.sort_unstable();
     indexes.dedup();
 

@@ -58,7 +58,7 @@ impl Node {
                 let requests_no_change = !heartbeat.want_fence && !heartbeat.want_shut_down;
                 requests_no_change
                     && heartbeat.offline_log_dirs.is_empty()
-                    && is_active_broker(heartbeat.broker_id)
+                    && is_active_broker(heartbeat.broker_id.0)
             }
             // Requests that come together share a batch, which only the core's own thread forms.
             super::Request::Controller {

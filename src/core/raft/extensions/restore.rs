@@ -162,9 +162,7 @@ fn compare_with_local_restore(
     let local_key = state.config.node;
     let (restore_epoch, restore_offset) = state.log.position();
 
-    let is_empty;
-    let is_incompatible;
-    match response.local_status.as_deref() {
+    let (is_empty, is_incompatible) = match response.local_status.as_deref() {
         Some(status) if status.key.id == voter => {
             // No log of this restore starts below its snapshot, or ends in an earlier epoch.
             let log_start = status.log_start.map_or(status.log_end, |start| start.0);
@@ -174,16 +172,15 @@ fn compare_with_local_restore(
             let has_replaced_local_voter =
                 keys.any(|key| key.id == local_key.id && !key.names(local_key));
 
-            is_empty = status.log_end == 0;
-            is_incompatible = is_earlier || has_replaced_local_voter;
+            (status.log_end == 0, is_earlier || has_replaced_local_voter)
         }
         // The Java controller reports only its epoch.
-        None if !matches!(response.error, RaftError::Top(_)) => {
-            is_empty = response.hint.epoch == Epoch(0);
-            is_incompatible = response.hint.epoch < restore_epoch;
-        }
+        None if !matches!(response.error, RaftError::Top(_)) => (
+            response.hint.epoch == Epoch(0),
+            response.hint.epoch < restore_epoch,
+        ),
         _ => return None,
-    }
+    };
 
     Some(if is_empty {
         RestoreMatch::Empty

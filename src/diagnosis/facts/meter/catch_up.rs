@@ -128,7 +128,6 @@ impl ReplicaGroup {
             span_ms: last.time.since(first.time).cast_signed(),
             idle_ms: idle_ms.cast_signed(),
             is_stuck: idle_ms >= self.stuck_after_ms(),
-            ..Progress::default()
         })
     }
 }

@@ -14,7 +14,6 @@ use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
 use super::trend::UsageTrend;
 use crate::facts::broker::BrokerFacts;
-use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::readings::{Disk, Spare, TopicSize};
 use crate::facts::subject::Subject;
@@ -237,7 +236,6 @@ impl DirectorySizes {
                     .max(0),
                 name,
                 bytes,
-                ..TopicSize::default()
             }
         }));
 
@@ -322,7 +320,6 @@ fn sorted_with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
         Some(Spare {
             path: disk.paths.first()?.clone(),
             bytes: bytes_below_warning,
-            ..Spare::default()
         })
     }));
     spares.sort_by_key(|spare| Reverse(spare.bytes));

@@ -4,12 +4,11 @@
 
 use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_common::reason::{CallStep, Reason};
-use kraftd_core::types::{Instant, SecurityProtocol, Timestamp};
+use kraftd_core::types::{Instant, SecurityProtocol};
 
 use super::gauge::{Gauge, GaugeContext};
 use super::job::{Outcome, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
 use crate::facts::subject::Subject;
 

@@ -11,7 +11,7 @@ use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::fact::Fact;
 use crate::facts::missing::MissingReasons;
-use crate::facts::readings::{CutOff, Settings};
+use crate::facts::readings::Settings;
 use crate::facts::settings::{self, AUTHORIZER, controller_address_config};
 use crate::facts::subject::Subject;
 

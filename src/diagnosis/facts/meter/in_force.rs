@@ -160,7 +160,7 @@ fn find_differences(
             fallback_value: None,
             source: effective_layer
                 .map(|layer| layer.place)
-                .filter(|place| source_name(*place).is_some()),
+                .filter(|place| matches!(place, Place::Topic | Place::Broker | Place::Cluster)),
             first_seen_offset: offset,
         })
     });

@@ -132,7 +132,8 @@ fn long_value(old: &str, new: &str) -> Option<String> {
     if !old.contains(',') && !new.contains(',') {
         let mut pairs = old.char_indices().zip(new.chars());
         let first_difference = pairs.find(|((_, a), b)| a != b).map(|((at, _), _)| at);
-        let common = &old[..first_difference.unwrap_or(old.len().min(new.len()))];
+        let shorter_length = old.len().min(new.len());
+        let common = &old[..first_difference.unwrap_or(shorter_length)];
         let (start, _) = common.char_indices().nth_back(CONTEXT_CHARS)?;
         let [old, new] = [old, new].map(|text| quote(&text[start..]));
         return Some(format!("...{old} -> ...{new}"));

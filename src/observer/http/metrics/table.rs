@@ -12,7 +12,7 @@ use kraftd_core::types::ids::base64url;
 use kraftd_core::types::statistics::{Rates, Series};
 use kraftd_core::types::{ReplicaKey, Timestamp, Uuid};
 use kraftd_shell::client::peer::{PEER_REQUESTS, PEER_RESPONSES};
-use kraftd_shell::server::metrics::{ApiMetrics, METRICS};
+use kraftd_shell::server::metrics::ApiMetrics;
 
 use super::mbean::{Metric, ObjectName, Reading, Value};
 use crate::observer::http::facts::Facts;

@@ -4,7 +4,7 @@
 //!
 //! | user | queries for | adds |
 //! |---|---|---|
-//! | [`SafeguardClient`] | the elections and the sick broker monitor | limits on concurrent queries |
+//! | [`SafeguardClient`] | the elections and the sick broker monitor | a limit on open queries |
 //! | [`Pool`], [`Rounds`] | the diagnosis | idle connections, and a backoff after failures |
 //! | [`Trier`] | the check of the controller's permissions | |
 

@@ -77,7 +77,8 @@ impl Target {
     }
 }
 
-/// The connections and the backoff of one broker. They last until its `Target::registration` changes.
+/// The connections and the backoff of one broker. They last until its `Target::registration`
+/// changes.
 #[derive(Default)]
 struct BrokerState {
     registration: (BrokerEpoch, bool),

@@ -122,7 +122,8 @@ impl Rounds {
         let now = self.now();
         let pool = &self.pool;
         let mut queries = self.watch.start_round(image, now, |broker: &Broker| {
-            targets.get(&broker.id).and(pool.client.endpoint(broker))
+            targets.get(&broker.id)?;
+            pool.client.endpoint(broker)
         });
 
         for (broker, (epoch, target, to)) in targets {

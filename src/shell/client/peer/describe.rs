@@ -18,7 +18,7 @@ use super::connection::Connection;
 use super::errors::{PeerError, other_api};
 use crate::config::HostPort;
 use crate::wire::raft::client_requests as apis;
-use crate::wire::raft::client_responses::{self as responses, Garbage};
+use crate::wire::raft::client_responses::{self as responses};
 use crate::wire::shapes;
 
 /// The EndpointType of brokers and of controllers (KIP-919).

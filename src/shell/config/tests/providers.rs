@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use crate::auth::{Credentials, NoCredentials};
 use crate::config::finding::{Finding, FindingKind, Severity, add_further};
-use crate::config::pairs::{self, Pairs};
+use crate::config::pairs::Pairs;
 use crate::config::providers::*;
+use crate::config::source::Source;
 use crate::config::{Purpose, review};
 use crate::server::security;
 

@@ -414,8 +414,9 @@ impl Dispatch {
                 let response = api_versions::respond(&request, version, &published, settings);
                 if response.error_code == 0 {
                     if version >= 3 {
-                        let name = request.client_software_name;
-                        peer.client.software = Some((name, request.client_software_version));
+                        let name = request.client_software_name.to_string();
+                        let release = request.client_software_version.to_string();
+                        peer.client.software = Some((name, release));
                     }
                     if let Some(login) = &mut peer.login {
                         login.versions_answered();

@@ -193,7 +193,7 @@ impl Sender {
         let broker = match request {
             Request::Controller { request, .. } => match request {
                 controller::Request::BrokerRegistration(body) => Some(NodeId(body.broker_id.0)),
-                controller::Request::BrokerHeartbeat(body) => Some(NodeId(body.broker_id)),
+                controller::Request::BrokerHeartbeat(body) => Some(NodeId(body.broker_id.0)),
                 controller::Request::AlterPartition(_) => return None,
                 _ => None,
             },

@@ -189,7 +189,7 @@ fn java_date() -> String {
     if fs::is_simulated() {
         return "Thu Jan 01 00:00:00 UTC 1970".to_owned();
     }
-    let now = jiff::Zoned::now();
+    let now = jiff::ZonedDateTime::now();
     now.strftime("%a %b %d %H:%M:%S %Z %Y").to_string()
 }
 

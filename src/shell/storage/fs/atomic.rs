@@ -59,7 +59,7 @@ pub(crate) fn sync_path(dir: &Path) -> Result<()> {
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     let mut first_device = None;
     for dir in dir.ancestors() {
-        let dir = if dir == "" { Path::new(".") } else { dir };
+        let dir = if dir.is_empty() { Path::new(".") } else { dir };
         let device = match paths::metadata(dir) {
             Err(error) if error.kind() == PermissionDenied => continue,
             metadata => metadata.context("read", dir)?.device,

@@ -272,8 +272,9 @@ pub(crate) fn has_unwritten_sector(
     let offset_bytes = expected_offset.0.to_be_bytes();
     let must_have_content = first_sector.len() > MAGIC_AT
         || !is_zero(&offset_bytes[..first_sector.len().min(offset_bytes.len())]);
-    let mut later_sectors = later_bytes.chunks_exact(SECTOR_BYTES as usize);
-    Ok((must_have_content && is_zero(first_sector)) || later_sectors.any(is_zero))
+    let (later_sectors, _) = later_bytes.as_chunks::<{ SECTOR_BYTES as usize }>();
+    let has_later_hole = later_sectors.iter().any(|sector| is_zero(sector));
+    Ok((must_have_content && is_zero(first_sector)) || has_later_hole)
 }
 
 /// Decodes the records of a control batch that this release knows, with their offsets. An error

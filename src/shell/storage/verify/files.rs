@@ -519,7 +519,7 @@ fn is_valid_offset_index(
 ) -> Result<bool> {
     let mut previous_relative_offset = 0;
     let mut previous_position = 0;
-    for entry in bytes.chunks_exact(8) {
+    for entry in bytes.as_chunks::<8>().0 {
         let read_u32 = |start| {
             entry[start..]
                 .first_chunk()
@@ -561,7 +561,7 @@ fn is_valid_offset_index(
 /// Whether the entries of a time index (timestamp, relative offset) ascend, up to the zeros that
 /// pad the file.
 fn is_valid_time_index(bytes: &[u8]) -> bool {
-    let entries = bytes.chunks_exact(12).map_while(|entry| {
+    let entries = bytes.as_chunks::<12>().0.iter().map_while(|entry| {
         let timestamp = i64::from_be_bytes(*entry.first_chunk::<8>()?);
         let offset = u32::from_be_bytes(*entry.last_chunk::<4>()?);
         let entry = (timestamp, offset);

@@ -509,7 +509,7 @@ fn with_tasks() -> World {
 #[test]
 fn unwritten_decision_restores_the_soft_state() {
     let mut world = with_tasks();
-    let heartbeat = |world: &World, id, edit: &dyn Fn(&mut BrokerHeartbeatRequest)| {
+    let heartbeat = |world: &World, id: i32, edit: &dyn Fn(&mut BrokerHeartbeatRequest)| {
         let mut request = BrokerHeartbeatRequest::default()
             .with_broker_id(id.into())
             .with_broker_epoch(world.epoch(id))

@@ -4,8 +4,8 @@ use kraftd_core::keys;
 use kraftd_core::types::NodeId;
 
 use super::derive::DEFAULT_DIRECTORY;
-use super::names::ADVERTISED;
 use super::*;
+use crate::config::names::ADVERTISED;
 
 const COMBINED: &str = "\
 # Node ID

@@ -43,7 +43,7 @@ pub(super) fn generate(seed: u64, kind: Kind) -> Case {
     let last = pick(&mut it.rng, &[0, 1, 1, 1, 2, 2, 2, 2, 3, 3]);
     let has_unrelated = it.one_in(10);
     let any = it.rng.below(last as u64 + 1 + u64::from(has_unrelated)) as usize;
-    let target = Some(if it.one_in(3) { last } else { any }).filter(|_| kind == Kind::Mutated);
+    let target = (kind == Kind::Mutated).then_some(if it.one_in(3) { last } else { any });
     let mut all: Vec<Der> = Vec::new();
     let mut above: Option<(Draft, &Key)> = None;
     for level in 0..=last + usize::from(has_unrelated) {
@@ -90,7 +90,7 @@ impl Generator {
 
     fn sign(&mut self, draft: &mut Draft, is_mutated: bool) -> Der {
         let rng = &mut SplitMix::new(self.rng.next_u64());
-        let place = Some(rng.below(32)).filter(|_| is_mutated);
+        let place = is_mutated.then_some(rng.below(32));
         let extension = rng.below(draft.extensions.len().max(1) as u64) as usize;
         let field = match place {
             Some(0) => Some(&mut draft.version),
