@@ -3,12 +3,13 @@
 
 use kraftd_core::image::ConfigResource;
 use kraftd_core::types::NodeId;
+use serde_json::Value;
 
 use super::compared::{Compared, TIMEOUT};
 use super::descriptions::expect_recorded;
 use super::messages::{Messages, SHORT_RETENTION};
 use super::remedies::{BROKER, await_commands, await_cure, commands, status};
-use crate::harness::{Kind, OLDEST, findings, items, release, until, until_ok};
+use crate::harness::{Kind, OLDEST, findings, items, release, until, until_status};
 
 const DIVERGED: &str = "setting-diverged";
 /// In hours, as in the file that Kafka ships. A topic's description then shows no default.
@@ -30,18 +31,14 @@ fn follow_slowly(cluster: &mut Compared, lines: &[String], messages: &mut Messag
 
 /// Waits until the findings name exactly these topics, and returns their commands.
 fn await_topics(cluster: &Compared, topics: &[&str]) -> Vec<String> {
-    let mut lines = Vec::new();
-    until_ok(TIMEOUT, || {
-        let status = status(cluster);
-        let named = findings(&status, DIVERGED).flat_map(|found| items(&found["topics"]));
-        let mut named = Vec::from_iter(named.filter_map(|name| name.as_str()));
+    let names_topics = |status: &Value| {
+        let named = findings(status, DIVERGED).flat_map(|found| items(&found["topics"]));
+        let mut named = Vec::from_iter(named.filter_map(Value::as_str));
         named.sort_unstable();
-        lines = commands(&status, DIVERGED);
-        (named == topics)
-            .then_some(())
-            .ok_or_else(|| status.to_string())
-    });
-    lines
+        named == topics
+    };
+    let status = until_status(TIMEOUT, || status(cluster), names_topics);
+    commands(&status, DIVERGED)
 }
 
 /// Under the Java controller, a restart merges a topic's deletion and its new creation.

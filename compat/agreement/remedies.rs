@@ -5,7 +5,9 @@ use serde_json::Value;
 
 use super::compared::{Compared, TIMEOUT};
 use super::messages::Messages;
-use crate::harness::{Builder, Cluster, Kind, OLDEST, Voters, items, release, until_ok};
+use crate::harness::{
+    Builder, Cluster, Kind, OLDEST, Voters, finding, items, release, until_status,
+};
 
 pub(super) const BROKER: i32 = 11;
 
@@ -22,27 +24,18 @@ pub(super) fn commands(status: &Value, check: &str) -> Vec<String> {
 }
 
 pub(super) fn await_commands(cluster: &Cluster, check: &str) -> Vec<String> {
-    let mut lines = Vec::new();
-    until_ok(TIMEOUT, || {
-        let status = status(cluster);
-        lines = commands(&status, check);
-        (!lines.is_empty())
-            .then_some(())
-            .ok_or_else(|| status.to_string())
-    });
-    lines
+    let has_commands = |status: &Value| !commands(status, check).is_empty();
+    let status = until_status(TIMEOUT, || status(cluster), has_commands);
+    commands(&status, check)
 }
 
 /// Waits until the check has run, and has found nothing.
 pub(super) fn await_cure(cluster: &Cluster, check: &str) {
-    until_ok(TIMEOUT, || {
-        let status = status(cluster);
+    let is_fixed = |status: &Value| {
         let has_run = items(&status["uncheckedChecks"]).all(|name| name != check);
-        let has_ended = items(&status["findings"]).all(|found| found["check"] != check);
-        (has_run && has_ended)
-            .then_some(())
-            .ok_or_else(|| status.to_string())
-    });
+        has_run && finding(status, check).is_none()
+    };
+    until_status(TIMEOUT, || status(cluster), is_fixed);
 }
 
 pub(super) fn follow(cluster: &Cluster, check: &str) {

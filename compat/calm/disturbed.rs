@@ -7,19 +7,22 @@ use serde_json::Value;
 use super::pages::{Pages, TIMEOUT};
 use super::{BROKERS, quorum};
 use crate::harness::{
-    Builder, Cluster, Kind, Voters, finding, findings, items, mentions, release, until, until_ok,
+    Builder, Cluster, Kind, Voters, finding, findings, items, mentions, release, until,
+    until_status,
 };
 
 /// Waits until `kraftd status` has such a finding, and returns it.
 #[track_caller]
 fn until_found(cluster: &Cluster, holds: impl Fn(&Value) -> bool) -> Value {
-    let mut found = Value::Null;
-    until_ok(TIMEOUT, || {
-        let status = cluster.document(&["status", "--bootstrap-server", &cluster.address(103)]);
-        let first = items(&status["findings"]).find(|found| holds(found));
-        found = first.ok_or_else(|| status.to_string())?.clone();
-        Ok::<(), String>(())
-    });
+    let read = || cluster.document(&["status", "--bootstrap-server", &cluster.address(103)]);
+    let first = |status: &Value| {
+        items(&status["findings"])
+            .find(|found| holds(found))
+            .cloned()
+    };
+    let status = until_status(TIMEOUT, read, |status| first(status).is_some());
+
+    let found = first(&status).expect("the wait ended with one");
     println!("{} {}", found["text"], found["advice"]);
     found
 }
@@ -95,12 +98,9 @@ fn leader_that_a_reassignment_saturates_gets_a_throttle_and_a_cancellation() {
     let (throttle, cancel) = commands.split_at(2);
 
     cluster.sh(&throttle.join(" && "), &[]);
-    until_ok(TIMEOUT, || {
-        let status = cluster.document(&["status"]);
-        let is_relieved =
-            status["verdict"] == "healthy" && status["partitions"]["reassigning"] != 0;
-        is_relieved.then_some(()).ok_or_else(|| status.to_string())
-    });
+    let is_relieved =
+        |status: &Value| status["verdict"] == "healthy" && status["partitions"]["reassigning"] != 0;
+    until_status(TIMEOUT, || cluster.document(&["status"]), is_relieved);
 
     cluster.sh(&cancel.join(" && "), &[]);
     cluster.until_rows("the original replicas", "archive", |row| {

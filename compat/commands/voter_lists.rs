@@ -39,19 +39,17 @@ fn hand_over(cluster: &mut Cluster) {
 
 /// The first result of `status` with this exit code that `fits`.
 #[track_caller]
-fn until_status(cluster: &Cluster, code: i32, fits: impl Fn(&Value) -> bool) -> Value {
+fn until_exit_code(cluster: &Cluster, code: i32, fits: impl Fn(&Value) -> bool) -> Value {
     let controllers = format!("--bootstrap-controller={}", cluster.controller_addresses());
     let broker = format!("--bootstrap-server={}", cluster.address(EARLY));
-    let mut status = Value::Null;
     until_ok(TIMEOUT, || {
         let ended = run(kraftd().args(["status", "--json", &controllers, &broker]));
-        status = ended.out.parse().unwrap_or_default();
+        let status = ended.out.parse().unwrap_or_default();
         let is_expected = ended.code == Some(code) && fits(&status);
         is_expected
-            .then_some(())
+            .then_some(status)
             .ok_or_else(|| format!("{ended:?}"))
-    });
-    status
+    })
 }
 
 fn blames(status: &Value, check: &str, brokers: &[i32]) -> bool {
@@ -67,9 +65,9 @@ fn follow_advice(cluster: &mut Cluster, broker: i32) {
 #[runs::in_promises]
 fn advice_for_a_short_voter_list_works_before_and_after_a_failover() {
     let mut cluster = cluster(Voters::Static, &[EARLY, LATE]);
-    until_status(&cluster, 0, |status| blames(status, CHECK, &[EARLY, LATE]));
+    until_exit_code(&cluster, 0, |status| blames(status, CHECK, &[EARLY, LATE]));
     follow_advice(&mut cluster, EARLY);
-    until_status(&cluster, 0, |status| blames(status, CHECK, &[LATE]));
+    until_exit_code(&cluster, 0, |status| blames(status, CHECK, &[LATE]));
 
     // Either other voter could take over from the leader, also the one that a broker lacks.
     let leader = cluster.leader().to_string();
@@ -78,7 +76,7 @@ fn advice_for_a_short_voter_list_works_before_and_after_a_failover() {
     assert_eq!(stop.code, Some(2), "{stop:?}");
 
     hand_over(&mut cluster);
-    let status = until_status(&cluster, 2, |status| {
+    let status = until_exit_code(&cluster, 2, |status| {
         blames(status, "broker-cut-off", &[LATE])
     });
     let advice = finding(&status, "broker-cut-off").and_then(|found| found["advice"].as_str());
@@ -88,18 +86,18 @@ fn advice_for_a_short_voter_list_works_before_and_after_a_failover() {
 
     cluster.kill(LATE);
     follow_advice(&mut cluster, LATE);
-    let status = until_status(&cluster, 0, |_| true);
+    let status = until_exit_code(&cluster, 0, |_| true);
     assert!(finding(&status, CHECK).is_none(), "{status}");
 }
 
 #[runs::in_long_form]
 fn short_voter_list_is_harmless_in_a_dynamic_quorum() {
     let mut cluster = cluster(Voters::Dynamic, &[EARLY]);
-    let status = until_status(&cluster, 0, |_| true);
+    let status = until_exit_code(&cluster, 0, |_| true);
     assert!(finding(&status, CHECK).is_none(), "{status}");
 
     // The broker must register with the voter that it does not list.
     hand_over(&mut cluster);
     cluster.restart(EARLY);
-    until_status(&cluster, 0, |_| true);
+    until_exit_code(&cluster, 0, |_| true);
 }

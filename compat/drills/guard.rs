@@ -7,8 +7,8 @@ use regex::Regex;
 use rustix::process::Signal;
 
 use super::cluster::{DEFAULT_SESSION, builder};
-use super::status::{CONFIGS, eventually, status};
-use crate::harness::{Cluster, Kind, Row, finding, mentions, phrase, until};
+use super::status::{CONFIGS, expect_finding};
+use crate::harness::{Cluster, Kind, Row, mentions, phrase, until};
 
 const BROKERS: [i32; 3] = [2, 3, 4];
 const ROUNDS: usize = 3;
@@ -23,14 +23,10 @@ fn set_limit(cluster: &mut Cluster, ms: u32) {
 pub(super) fn hold_and_release(cluster: &mut Cluster, waiting: i32, stopped: i32) {
     set_limit(cluster, 120_000);
     cluster[waiting].signal(Signal::TERM);
-    eventually(|| {
-        let document = status(cluster, &[]);
-        let is_held = finding(&document, "shutdown-held").is_some_and(|held| {
-            held["brokers"][0] == waiting
-                && mentions(&held["text"], &format!("broker {stopped}"))
-                && mentions(&held["text"], "a-0")
-        });
-        is_held.then_some(()).ok_or_else(|| document.to_string())
+    expect_finding(cluster, "shutdown-held", |held| {
+        held["brokers"][0] == waiting
+            && mentions(&held["text"], &format!("broker {stopped}"))
+            && mentions(&held["text"], "a-0")
     });
     let address = cluster.address(waiting);
     (cluster.driver).job(&["produce", &address, "a", "40", "idempotent"]);

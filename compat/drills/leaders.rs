@@ -4,7 +4,7 @@
 use rustix::process::Signal;
 
 use super::cluster::builder;
-use super::status::{CONFIGS, eventually, status};
+use super::status::{CONFIGS, eventually, expect_finding};
 use crate::harness::{CONTROLLER, Cluster, Kind, Row, phrase, rows};
 
 /// A default of all brokers, with Kafka's tool.
@@ -27,17 +27,6 @@ fn set_default(cluster: &mut Cluster, change: &str) {
     );
 }
 
-#[track_caller]
-fn until_finding(cluster: &Cluster, check: &str) {
-    eventually(|| {
-        let findings = status(cluster, &[])["findings"].to_string();
-        findings
-            .contains(&format!(r#""check":"{check}""#))
-            .then_some(())
-            .ok_or(findings)
-    });
-}
-
 #[runs::in_ci]
 fn crash_new_disk_demotion_and_limits() {
     let mut cluster = builder(Kind::Kraftd, &[2, 3, 4])
@@ -53,7 +42,7 @@ fn crash_new_disk_demotion_and_limits() {
 
     set_default(&mut cluster, "kraftd.demoted.brokers=[3,4]");
     cluster.until_rows("3 hands over", "orders", |it| it.leader == Some(2));
-    until_finding(&cluster, "broker-demoted");
+    expect_finding(&cluster, "broker-demoted", |_| true);
     set_default(&mut cluster, "kraftd.demoted.brokers=4");
     cluster.until_rows("leadership returns", "orders", Row::is_led_by_preferred);
 
@@ -72,7 +61,7 @@ fn crash_new_disk_demotion_and_limits() {
             "{error}"
         );
     }
-    until_finding(&cluster, "partition-limit");
+    expect_finding(&cluster, "partition-limit", |_| true);
 
     cluster.job("alter", &["BROKER", "", "kraftd.max.partitions"]);
     // With only two replicas, broker 3 would acknowledge alone, so the session would have to end.
@@ -122,7 +111,7 @@ fn replaced_disk_erases_no_other_replica() {
         cluster.wipe(3);
         cluster.start(3);
         if cluster.kind(CONTROLLER) == Kind::Kraftd {
-            until_finding(&cluster, "disk-replaced");
+            expect_finding(&cluster, "disk-replaced", |_| true);
             let elect = |topic| {
                 [
                     "--election-type",

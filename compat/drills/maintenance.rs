@@ -117,14 +117,14 @@ impl Scene {
 
     #[track_caller]
     fn until(&mut self, holds: impl Fn(&Rows) -> bool) -> Rows {
-        let mut rows = Rows::new();
         eventually(|| {
-            rows = self.rows()?;
-            holds(&rows)
-                .then_some(())
-                .ok_or_else(|| format!("{rows:?}"))
-        });
-        rows
+            let rows = self.rows()?;
+            if holds(&rows) {
+                Ok(rows)
+            } else {
+                Err(format!("{rows:?}"))
+            }
+        })
     }
 
     fn until_in_sync(&mut self) -> Rows {
@@ -158,17 +158,16 @@ impl Scene {
 
     /// Asks, stops the brokers whatever the answer is, and returns the new state.
     fn stop(&mut self, ids: &[i32], before: &Rows) -> Rows {
-        let mut answer = Value::Null;
-        eventually(|| {
+        let answer = eventually(|| {
             let ended =
                 self.cluster
                     .kraftd(&["can-stop", "--json", "--all", "--node", &joined(ids)]);
-            answer = ended.out.parse().map_err(|_| format!("{ended:?}"))?;
+            let answer: Value = ended.out.parse().map_err(|_| format!("{ended:?}"))?;
             let is_sure = answer["silent"] == json!([]) && answer["answer"] != "unknown";
             // On a busy machine, a cold follower can leave an ISR for a moment.
             let was_whole = before.values().all(|(row, _)| row.is_all_in_sync());
             let has_changed = was_whole && answer["waitFor"] != json!([]);
-            (is_sure && !has_changed).then_some(()).ok_or(ended.out)
+            (is_sure && !has_changed).then_some(answer).ok_or(ended.out)
         });
         println!("forecast: {answer}");
         let mut wanted = before.clone();

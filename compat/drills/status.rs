@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use super::cluster::builder;
 use crate::harness::{
-    Cluster, Kind, SCRIPTS, call, connect, free_port, is_full, kraftd, mentions, phrase, run,
-    until_ok,
+    Cluster, Kind, SCRIPTS, call, connect, finding, free_port, is_full, kraftd, mentions, phrase,
+    run, until_finding, until_ok, until_status,
 };
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 const TOPICS_TOOL: &str = "org.apache.kafka.tools.TopicCommand";
 pub(super) const CONFIGS: &str = "org.apache.kafka.tools.ConfigCommand";
 const NOT_ENOUGH_REPLICAS: i16 = 19;
@@ -94,20 +94,37 @@ pub(super) fn status(cluster: &Cluster, more: &[&str]) -> Value {
 
 /// Waits until `check` succeeds; its error describes the state.
 #[track_caller]
-pub(super) fn eventually(check: impl FnMut() -> Result<(), String>) {
-    until_ok(TIMEOUT, check);
+pub(super) fn eventually<T>(check: impl FnMut() -> Result<T, String>) -> T {
+    until_ok(TIMEOUT, check)
+}
+
+/// Waits until the first finding of a check is wanted, and returns that finding.
+#[track_caller]
+pub(super) fn expect_finding(
+    cluster: &Cluster,
+    check: &str,
+    is_wanted: impl Fn(&Value) -> bool,
+) -> Value {
+    until_finding(TIMEOUT, || status(cluster, &[]), check, is_wanted)
+}
+
+/// Waits until a check finds nothing.
+#[track_caller]
+pub(super) fn expect_no_finding(cluster: &Cluster, check: &str) {
+    let is_absent = |status: &Value| finding(status, check).is_none();
+    until_status(TIMEOUT, || status(cluster, &[]), is_absent);
 }
 
 #[track_caller]
 fn until_cause(cluster: &Cluster, check: &str, broker: i32, events: &[&str]) {
-    eventually(|| {
-        let first = status(cluster, &[])["findings"][0].take();
+    let names_cause = |status: &Value| {
+        let first = &status["findings"][0];
         // How the broker went down has no key.
-        let is_expected = first["check"] == check
+        first["check"] == check
             && first["brokers"][0] == broker
-            && events.iter().any(|event| mentions(&first["text"], event));
-        is_expected.then_some(()).ok_or_else(|| first.to_string())
-    });
+            && events.iter().any(|event| mentions(&first["text"], event))
+    };
+    until_status(TIMEOUT, || status(cluster, &[]), names_cause);
 }
 
 /// The user reaches only the brokers.
@@ -129,18 +146,14 @@ fn until_named_without_controllers(cluster: &Cluster, offline: &str) {
 /// Runs the commands of a finding, which must then disappear.
 #[track_caller]
 fn follow(cluster: &mut Cluster, check: &str) {
-    let find = |cluster: &Cluster| {
-        let status = status(cluster, &[]);
-        let mut findings = status["findings"].as_array().into_iter().flatten();
-        let found = findings.find(|it| it["check"] == check).cloned();
-        found.ok_or_else(|| format!("no {check}: {status}"))
-    };
-    eventually(|| find(cluster).map(drop));
-    let finding = find(cluster).expect("it was there");
-    for command in finding["commands"].as_array().expect("a list") {
+    expect_finding(cluster, check, |_| true);
+
+    let status = status(cluster, &[]);
+    let found = finding(&status, check).unwrap_or_else(|| panic!("{check} has ended: {status}"));
+    for command in found["commands"].as_array().expect("a list") {
         execute(cluster, command);
     }
-    eventually(|| find(cluster).map_or(Ok(()), |it| Err(it.to_string())));
+    expect_no_finding(cluster, check);
 }
 
 /// A shell reads the command; Kafka's scripts run in the driver.

@@ -6,10 +6,10 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::REASSIGN;
-use super::status::eventually;
+use super::status::TIMEOUT;
 use crate::harness::{
     Block, Builder, CLUSTER_ID, Cluster, Ended, Kind, LIMITED, OLDEST, Server, Voters, block,
-    finding, free_port, release, run, shell, tool_script,
+    finding, free_port, mentions, release, run, shell, tool_script, until_finding,
 };
 
 const REMOVE_VOTER: Block = block("voters.md", "Remove a voter", 0);
@@ -121,12 +121,8 @@ fn execute_without_throttle() -> String {
 /// Waits for a finding whose text or advice has these words.
 #[track_caller]
 fn until_status_says(cluster: &Cluster, check: &str, words: &str) {
-    eventually(|| {
-        let status = cluster.document(&["status"]);
-        let found = finding(&status, check).map(Value::to_string);
-        let has_words = found.is_some_and(|found| found.contains(words));
-        has_words.then_some(()).ok_or_else(|| status.to_string())
-    });
+    let has_words = |found: &Value| mentions(found, words);
+    until_finding(TIMEOUT, || cluster.document(&["status"]), check, has_words);
 }
 
 /// Only one topic takes this way, so that the other is left for the new zone.

@@ -52,7 +52,9 @@ pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, hold, run};
 pub(crate) use scenes::{Report, Scenes, load_average};
 pub(crate) use timeout::{Timeout, now};
-pub(crate) use wait::{comes_true, until, until_connects, until_ok, within};
+pub(crate) use wait::{
+    comes_true, until, until_connects, until_finding, until_ok, until_status, within,
+};
 
 /// Whether the long form is requested: by `COMPAT=full`, or by `STRIMZI=full`.
 pub(crate) fn is_full() -> bool {

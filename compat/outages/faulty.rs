@@ -217,14 +217,13 @@ impl Faulty {
 
     #[track_caller]
     fn json(&self, words: &[&str]) -> String {
-        let mut out = String::new();
         // The command can time out on a starved machine.
         until_ok(TIMEOUT, || {
             let ended = run(self.command(words).arg("--json"));
-            out = ended.out;
-            (ended.code == Some(0)).then_some(()).ok_or(ended.err)
-        });
-        out
+            (ended.code == Some(0))
+                .then_some(ended.out)
+                .ok_or(ended.err)
+        })
     }
 
     pub(super) fn commit_offset(&mut self) -> i64 {

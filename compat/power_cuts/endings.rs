@@ -9,14 +9,12 @@ use crate::harness::{findings, items, until_ok};
 
 /// The JSON documents of a command, which a failover can interrupt.
 fn documents(cluster: &Powered, words: &[&str]) -> Vec<Value> {
-    let mut found = Vec::new();
     until_ok(TIMEOUT, || {
         let ended = cluster.kraftd(&[words, &["--json"]].concat());
         let stream = serde_json::Deserializer::from_str(&ended.out).into_iter();
-        found = stream.collect::<Result<_, _>>().expect("JSON");
-        (!found.is_empty()).then_some(()).ok_or(ended.err)
-    });
-    found
+        let found: Vec<Value> = stream.collect::<Result<_, _>>().expect("JSON");
+        (!found.is_empty()).then_some(found).ok_or(ended.err)
+    })
 }
 
 /// The replicas of each partition's comparisons since an offset of the metadata.

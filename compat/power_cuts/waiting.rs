@@ -8,14 +8,12 @@ use serde_json::Value;
 
 use super::guide::{COMPARE_AGAIN, END_WAIT, WAIT_FOR_ALL};
 use super::powered::{ADMIN, BROKERS, Powered, TIMEOUT, last_leader};
-use crate::harness::{finding, mentions, run, until_ok};
+use crate::harness::{finding, mentions, run, until_status};
 
-fn until_status(cluster: &Powered, is_wanted: impl Fn(&Value) -> bool) {
-    until_ok(TIMEOUT, || {
-        let status = cluster.document(&["status"]);
-        (status.is_object() && is_wanted(&status))
-            .then_some(())
-            .ok_or(status)
+fn expect_status(cluster: &Powered, is_wanted: impl Fn(&Value) -> bool) {
+    let read = || cluster.document(&["status"]);
+    until_status(TIMEOUT, read, |status| {
+        status.is_object() && is_wanted(status)
     });
 }
 
@@ -34,11 +32,11 @@ pub(super) fn end_the_wait(cluster: &mut Powered) {
         cluster[id].until_says("Successfully registered broker");
     }
     cluster.start(last);
-    until_status(cluster, |status| {
+    expect_status(cluster, |status| {
         mentions(&status["findings"], "power-cut.md#end-the-wait")
     });
     cluster.step(WAIT_FOR_ALL, ADMIN).expect("a change");
-    until_status(cluster, |status| {
+    expect_status(cluster, |status| {
         mentions(&status["findings"], "power-cut.md#end-the-wait")
     });
 
@@ -47,11 +45,11 @@ pub(super) fn end_the_wait(cluster: &mut Powered) {
         cluster.step(END_WAIT, ADMIN).expect("a change");
     }
     cluster.until_partitions(|_, state| state["leader"] == last);
-    until_status(cluster, |status| {
+    expect_status(cluster, |status| {
         finding(status, "protection-off").is_some()
     });
     cluster.step(COMPARE_AGAIN, ADMIN).expect("a change");
-    until_status(cluster, |status| {
+    expect_status(cluster, |status| {
         finding(status, "protection-off").is_none()
     });
 }

@@ -14,7 +14,7 @@ use super::recovery::{Damage, JUMPED, RECOVERED, apply, copy, stop_and_back_up};
 use super::verify::{DUMP, field};
 use crate::harness::{
     Builder, Cluster, Kind, Voters, extends_cluster, finding, free_port, http_get, kraftd, now,
-    phrase, rows, run, until,
+    phrase, rows, run, until, until_status,
 };
 
 const VOTERS: [i32; 3] = [1, 2, 3];
@@ -258,9 +258,9 @@ impl Written {
         }
         let port = ports.iter().find(|it| it.0 == view.leader);
         let port = port.expect("a voter leads").1;
-        until("a critical verdict that names the loss", TIMEOUT, || {
-            let status = status(port);
-            status["verdict"] == "critical" && finding(&status, "metadata-lost").is_some()
+        let read = || status(port);
+        until_status(TIMEOUT, read, |status| {
+            status["verdict"] == "critical" && finding(status, "metadata-lost").is_some()
         });
     }
 
@@ -347,10 +347,10 @@ impl Written {
 
     #[track_caller]
     fn until_status_reports_loss(&mut self, is_expected: bool) {
-        until("the status of the loss", TIMEOUT, || {
-            let status = self.document(&["status"]);
+        let read = || self.document(&["status"]);
+        until_status(TIMEOUT, read, |status| {
             let is_known = status["verdict"].is_string() && status["verdict"] != "unknown";
-            is_known && finding(&status, "metadata-lost").is_some() == is_expected
+            is_known && finding(status, "metadata-lost").is_some() == is_expected
         });
     }
 

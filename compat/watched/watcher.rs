@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::harness::{
     Builder, CONTROLLER, Cluster, Ended, Kind, Roles, Server, Voters, extends_cluster, finding,
-    free_port, hold, http_get, kraftd, release, run, tool_script, until, until_ok,
+    free_port, hold, http_get, kraftd, release, run, tool_script, until, until_finding, until_ok,
+    until_status,
 };
 
 pub(super) const BROKERS: [i32; 3] = [101, 102, 103];
@@ -239,24 +240,21 @@ impl Watched {
 
     #[track_caller]
     pub(super) fn until_status(&self, judge: Judge, holds: impl Fn(&Value) -> bool) -> Value {
-        let mut status = Value::Null;
-        until_ok(TIMEOUT, || {
-            hold(Duration::from_millis(500));
-            status = self.status(judge);
-            holds(&status)
-                .then_some(())
-                .ok_or_else(|| status.to_string())
-        });
-        status
+        until_status(TIMEOUT, || self.poll_status(judge), holds)
+    }
+
+    /// The status after a backoff, so that a wait does not keep the servers busy.
+    fn poll_status(&self, judge: Judge) -> Value {
+        hold(Duration::from_millis(500));
+        self.status(judge)
     }
 
     /// Also prints the finding.
     #[track_caller]
     pub(super) fn until_finding(&self, judge: Judge, check: &str) -> Value {
-        let status = self.until_status(judge, |status| finding(status, check).is_some());
-        let found = finding(&status, check).expect("the wait ended with one");
+        let found = until_finding(TIMEOUT, || self.poll_status(judge), check, |_| true);
         println!("    {judge:?}: {} {}", found["text"], found["advice"]);
-        found.clone()
+        found
     }
 
     #[track_caller]

@@ -6,21 +6,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::cluster::builder;
-use super::status::{eventually, status};
-use crate::harness::{Cluster, Kind, Row, finding, mentions};
-
-/// Waits for a finding that mentions `name`; with `None`, until the check finds nothing.
-#[track_caller]
-fn until_advice(cluster: &Cluster, check: &str, name: Option<&str>) {
-    eventually(|| {
-        let report = status(cluster, &[]);
-        let fits = match finding(&report, check) {
-            Some(found) => name.is_some_and(|name| mentions(found, name)),
-            None => name.is_none(),
-        };
-        fits.then_some(()).ok_or_else(|| report.to_string())
-    });
-}
+use super::status::{expect_finding, expect_no_finding};
+use crate::harness::{Kind, Row, mentions};
 
 #[runs::with_suite]
 fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
@@ -38,12 +25,14 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     cluster.launch(&["--release-version", "3.7-IV1"]);
     cluster.create("pair", "3,2", &[]);
     cluster.job("send", &["pair", "1", "2", "3"]);
-    until_advice(&cluster, "disk-hold-blind", Some("3.7-IV2"));
+    expect_finding(&cluster, "disk-hold-blind", |found| {
+        mentions(found, "3.7-IV2")
+    });
     cluster.tool(
         "org.apache.kafka.tools.FeatureCommand",
         &["upgrade", "--metadata", "3.9"],
     );
-    until_advice(&cluster, "disk-hold-blind", None);
+    expect_no_finding(&cluster, "disk-hold-blind");
 
     cluster.stop(2);
     cluster.stop(3);
@@ -51,7 +40,9 @@ fn upgraded_cluster_gets_the_hold_and_the_old_disk_comes_back() {
     cluster.add_to(3, &only(cluster.second_log_dir(3)));
     cluster.format(3, &["--ignore-formatted"]);
     cluster.start_all(&[2, 3]);
-    until_advice(&cluster, "disk-replaced", Some("#a-disk-was-replaced"));
+    expect_finding(&cluster, "disk-replaced", |found| {
+        mentions(found, "#a-disk-was-replaced")
+    });
     assert_eq!(cluster.rows("pair").expect("a row")[0].leader, None);
 
     cluster.stop(3);

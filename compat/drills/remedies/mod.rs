@@ -12,9 +12,9 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::cluster::builder;
-use super::status::{CONFIGS, eventually, status};
+use super::status::{CONFIGS, TIMEOUT, eventually, expect_finding, expect_no_finding, status};
 use crate::harness::{
-    CONTROLLER, Cluster, Kind, OLDEST, Row, finding, items, kraftd, now, release, run, until,
+    CONTROLLER, Cluster, Kind, OLDEST, Row, items, kraftd, now, release, run, until, until_status,
 };
 
 /// The kinds that other tests execute.
@@ -107,21 +107,11 @@ fn list(value: &Value) -> &[Value] {
 }
 
 impl Drill {
-    fn find(&self, check: &str) -> Result<Value, String> {
-        let status = status(&self.cluster, &[]);
-        finding(&status, check)
-            .cloned()
-            .ok_or_else(|| format!("no {check}: {status}"))
-    }
-
     /// Waits for a finding that has this action.
     #[track_caller]
     fn expect(&mut self, check: &str, action: &str) -> Value {
-        let mut finding = Value::Null;
-        eventually(|| {
-            finding = self.find(check)?;
-            let has_action = list(&finding["actions"]).contains(&action.into());
-            has_action.then_some(()).ok_or_else(|| finding.to_string())
+        let finding = expect_finding(&self.cluster, check, |found| {
+            list(&found["actions"]).contains(&action.into())
         });
         println!("{action}: {} {}", finding["text"], finding["advice"]);
         self.done.insert(action.to_owned());
@@ -131,13 +121,12 @@ impl Drill {
     /// Waits until the remedy of this number for partition 0 is this action.
     #[track_caller]
     fn expect_remedy(&mut self, topic: &str, number: usize, action: &str) -> Value {
-        let mut remedy = Value::Null;
-        eventually(|| {
+        let remedy = eventually(|| {
             let explanation = status(&self.cluster, &["--topic", topic])["explanations"][0].take();
-            remedy = explanation["remedies"][number - 1].clone();
+            let remedy = explanation["remedies"][number - 1].clone();
             let is_right = explanation["state"] == "offline" && remedy["action"] == action;
             is_right
-                .then_some(())
+                .then_some(remedy)
                 .ok_or_else(|| explanation.to_string())
         });
         println!("{action}: {}", remedy["text"]);
@@ -156,17 +145,13 @@ impl Drill {
         for command in list(&self.expect(check, action)["commands"]) {
             self.sh(command.as_str().expect("a command"));
         }
-        eventually(|| self.find(check).map_or(Ok(()), |it| Err(it.to_string())));
+        expect_no_finding(&self.cluster, check);
     }
 
     #[track_caller]
     fn until_healthy(&mut self, pair: &[&str]) {
-        eventually(|| {
-            let status = status(&self.cluster, &[]);
-            (status["verdict"] == "healthy")
-                .then_some(())
-                .ok_or_else(|| status.to_string())
-        });
+        let is_healthy = |status: &Value| status["verdict"] == "healthy";
+        until_status(TIMEOUT, || status(&self.cluster, &[]), is_healthy);
         assert_eq!(self.cluster.job("read", &["pair"]), pair);
         assert_eq!(self.cluster.job("read", &["orders"]), ["first"]);
     }
@@ -187,7 +172,7 @@ impl Drill {
         let topic = "--bootstrap-server \"$BOOTSTRAP\" --topic __consumer_offsets";
         self.cluster.create("__consumer_offsets", "2", &[]);
         self.sh(&format!("kafka-topics.sh {topic} --delete"));
-        eventually(|| self.find("internal-topic-deleted").map(drop));
+        expect_finding(&self.cluster, "internal-topic-deleted", |_| true);
         self.sh(&format!(
             r#"kraftd history --json --type topic {topic} | grep '"change":"removed"'"#
         ));

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Drill;
 use crate::drills::cluster::builder;
-use crate::drills::status::eventually;
+use crate::drills::status::expect_finding;
 use crate::harness::{Kind, block, mentions};
 
 impl Drill {
@@ -16,13 +16,6 @@ impl Drill {
         self.sh(&format!(
             "CONTROLLERS={address} CONTROLLER_CLIENT_CONFIG=/dev/null\n{text}"
         ));
-    }
-
-    fn until_finding(&self, check: &str, holds: impl Fn(&Value) -> bool) {
-        eventually(|| {
-            let found = self.find(check)?;
-            holds(&found).then_some(()).ok_or_else(|| found.to_string())
-        });
     }
 }
 
@@ -49,7 +42,7 @@ fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
     drill.cluster[4].until_says("Successfully registered broker");
     drill.cluster.start(3);
     // Only a broker for whose start an election waits gets this link.
-    drill.until_finding("broker-down", |found| {
+    expect_finding(&drill.cluster, "broker-down", |found| {
         found["brokers"] == json!([4]) && mentions(found, "power-cut.md#extend-the-wait")
     });
 
@@ -58,7 +51,7 @@ fn extended_wait_outlasts_the_restart_of_a_stuck_broker() {
     drill.cluster.kill(4);
     std::fs::remove_file(checkpoint).expect("the pipe");
     drill.cluster.start(4);
-    drill.until_finding("recent-comparison", |found| {
+    expect_finding(&drill.cluster, "recent-comparison", |found| {
         found["partitions"] == json!(["pair-0"])
     });
     drill.step("End the wait", 1);
