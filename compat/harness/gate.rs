@@ -1,13 +1,13 @@
 //! A proxy that can reset its connections, refuse new ones, and shut out single nodes.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write as _};
+use std::io;
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
-use std::thread;
 
-use super::client::read_frame;
+use super::network::{client_id, read_frame};
 use super::ports::free_port;
+use super::proxy::{accept_in_background, forward};
 
 #[derive(Default)]
 struct State {
@@ -44,12 +44,7 @@ impl Gate {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, self.port)).expect("its own port");
         self.listener = Some(listener.try_clone().expect("a descriptor"));
         let (state, target) = (Arc::clone(&self.state), self.target);
-        thread::spawn(move || {
-            for client in listener.incoming().map_while(Result::ok) {
-                let state = Arc::clone(&state);
-                thread::spawn(move || pass(&state, client, target));
-            }
-        });
+        accept_in_background(listener, move |client| pass(&state, client, target));
     }
 
     /// Ends all connections, and refuses new ones.
@@ -79,16 +74,12 @@ impl Drop for Gate {
     }
 }
 
-fn pass(state: &Mutex<State>, mut client: TcpStream, target: u16) -> io::Result<()> {
-    let first = read_frame(&mut client)?;
-    let client_id = first
-        .get(10..)
-        .and_then(|it| it.get(..usize::from(first[9])));
-    let node = String::from_utf8_lossy(client_id.unwrap_or_default())
-        .rsplit('-')
-        .next()
-        .and_then(|it| it.parse().ok());
-    let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, target))?;
+fn pass(state: &Mutex<State>, client: TcpStream, target: u16) -> io::Result<()> {
+    let first = read_frame(&client)?;
+    let node = client_id(&first).and_then(|id| id.rsplit('-').next()?.parse().ok());
+    let server = TcpStream::connect((Ipv4Addr::LOCALHOST, target))?;
+
+    // One lock covers both steps, so that a reset cannot miss this connection.
     {
         let mut state = state.lock().expect("no panic");
         if node.is_some_and(|id| state.barred.contains(&id)) {
@@ -96,13 +87,6 @@ fn pass(state: &Mutex<State>, mut client: TcpStream, target: u16) -> io::Result<
         }
         state.open.push((node, client.try_clone()?));
     }
-    server.write_all(&[&(first.len() as u32).to_be_bytes(), &first[..]].concat())?;
-    for (mut from, mut to) in [(client.try_clone()?, server.try_clone()?), (server, client)] {
-        to.set_nodelay(true)?;
-        thread::spawn(move || {
-            let _ = io::copy(&mut from, &mut to);
-            let _ = to.shutdown(Shutdown::Both);
-        });
-    }
-    Ok(())
+
+    forward(&client, &server, &first)
 }

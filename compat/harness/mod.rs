@@ -19,6 +19,8 @@ mod platform;
 #[path = "../../protocol-tests/harness/ports.rs"]
 mod ports;
 mod process;
+#[path = "../../protocol-tests/harness/proxy.rs"]
+mod proxy;
 mod scenes;
 pub(crate) mod security;
 pub(crate) mod stores;

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
@@ -19,6 +19,7 @@ use std::{fs, thread};
 use super::link::{Link, transmit};
 use super::ports::free_port;
 use super::process::hold;
+use super::proxy::relay;
 
 /// A node id, or [`OUTSIDE`].
 pub(crate) type Party = i32;
@@ -227,27 +228,19 @@ impl Network {
             self.pass(node, OUTSIDE);
             return;
         };
-        let ends = || Some((client.try_clone().ok()?, server.try_clone().ok()?));
-        let (Some((from_client, to_server)), Some((to_client, from_server))) = (ends(), ends())
-        else {
-            return;
-        };
-        let _ = (client.set_nodelay(true), server.set_nodelay(true));
-        let party = Arc::new(Mutex::new(OUTSIDE));
-        let (network, known) = (self.clone(), Arc::clone(&party));
-        let answers = thread::spawn(move || {
-            let _ = network.pass_answers(from_server, &to_client, node, &known);
-            let _ = to_client.shutdown(Shutdown::Both);
-        });
-        let _ = self.pass_requests(from_client, &to_server, node, &party);
-        let _ = server.shutdown(Shutdown::Both);
-        let _ = client.shutdown(Shutdown::Read);
-        let _ = answers.join();
+
+        let party = Mutex::new(OUTSIDE);
+        relay(
+            &client,
+            &server,
+            || self.pass_requests(&client, &server, node, &party),
+            || self.pass_answers(&server, &client, node, &party),
+        );
     }
 
     fn pass_requests(
         &self,
-        mut from: TcpStream,
+        from: &TcpStream,
         to: &TcpStream,
         node: Party,
         party: &Mutex<Party>,
@@ -258,11 +251,11 @@ impl Network {
         }
         let mut prober = None;
         loop {
-            let frame = read_frame(&mut from);
+            let frame = read_frame(from);
             if let Ok(frame) = &frame {
                 let (api, mut sender) = sender(frame);
                 if client_id(frame) == Some("kraftd") {
-                    sender = *prober.get_or_insert_with(|| self.owner_of(&from));
+                    sender = *prober.get_or_insert_with(|| self.owner_of(from));
                 }
                 if api == VOTE && self.state().barred.contains(&sender) {
                     return Ok(());
@@ -291,12 +284,12 @@ impl Network {
 
     fn pass_encrypted(
         &self,
-        mut from: TcpStream,
+        mut from: &TcpStream,
         to: &TcpStream,
         node: Party,
         party: &Mutex<Party>,
     ) -> io::Result<()> {
-        let sender = self.owner_of(&from);
+        let sender = self.owner_of(from);
         *party.lock().expect("no pump panics") = sender;
         let mut bytes = vec![0; 64 << 10];
         loop {
@@ -314,7 +307,7 @@ impl Network {
 
     fn pass_answers(
         &self,
-        mut from: TcpStream,
+        mut from: &TcpStream,
         to: &TcpStream,
         node: Party,
         party: &Mutex<Party>,
@@ -349,7 +342,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Reads a whole frame, including its length.
-fn read_frame(from: &mut TcpStream) -> io::Result<Vec<u8>> {
+pub(super) fn read_frame(mut from: &TcpStream) -> io::Result<Vec<u8>> {
     let mut head = [0; 4];
     from.read_exact(&mut head)?;
     let length = usize::try_from(i32::from_be_bytes(head)).unwrap_or(usize::MAX);
@@ -391,7 +384,7 @@ fn short(frame: &[u8], at: usize) -> Option<i16> {
     Some(i16::from_be_bytes(frame.get(at..at + 2)?.try_into().ok()?))
 }
 
-fn client_id(frame: &[u8]) -> Option<&str> {
+pub(super) fn client_id(frame: &[u8]) -> Option<&str> {
     let length = usize::try_from(short(frame, 12)?).ok()?;
     std::str::from_utf8(frame.get(14..14 + length)?).ok()
 }

@@ -7,5 +7,6 @@ pub(crate) mod ports;
 #[expect(dead_code, reason = "`compat/` uses the other parts")]
 pub(crate) mod process;
 pub(crate) mod program;
+pub(crate) mod proxy;
 pub(crate) mod requests;
 pub(crate) mod timeout;

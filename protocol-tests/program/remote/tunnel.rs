@@ -1,8 +1,7 @@
 //! Controllers that reach each other at their advertised addresses, while commands cannot.
 
 use std::io::{self, Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::thread;
+use std::net::{TcpListener, TcpStream};
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -12,16 +11,13 @@ use crate::harness::controller::Kraftd;
 use crate::harness::node::{CLUSTER, Node, static_voters};
 use crate::harness::process::{WAIT_MAX, poll};
 use crate::harness::program::serve;
+use crate::harness::proxy::{accept_in_background, forward};
 
 /// A port that forwards only the connections of the voters 0 to 2, by their client id.
 fn inner_address(target: u16) -> u16 {
     let port = free_port();
     let listener = TcpListener::bind((HOST, port)).unwrap();
-    let pass = |mut from: TcpStream, mut to: TcpStream| {
-        drop((to.set_nodelay(true), io::copy(&mut from, &mut to)));
-        to.shutdown(Shutdown::Both)
-    };
-    let forward = move |mut client: TcpStream| {
+    accept_in_background(listener, move |mut client| {
         let mut header = [0; 14];
         client.read_exact(&mut header)?;
         let mut id = vec![0; header[13].into()];
@@ -29,16 +25,9 @@ fn inner_address(target: u16) -> u16 {
         if !matches!(id[..], [.., b'-', b'0'..=b'2']) || id.ends_with(b"--1") {
             return Ok(());
         }
-        let mut server = TcpStream::connect((HOST, target))?;
-        server.write_all(&[&header, &id[..]].concat())?;
-        let (from, to) = (server.try_clone()?, client.try_clone()?);
-        thread::spawn(move || pass(from, to));
-        pass(client, server)
-    };
-    thread::spawn(move || {
-        for client in listener.incoming().flatten() {
-            thread::spawn(move || forward(client));
-        }
+
+        let server = TcpStream::connect((HOST, target))?;
+        forward(&client, &server, &[&header, &id[..]].concat())
     });
     port
 }
