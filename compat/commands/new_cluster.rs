@@ -3,13 +3,10 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::harness::{
-    Block, Driver, LIMITED, Server, block, free_port, release, run, shell, tool_script,
-};
+use crate::harness::{Block, Driver, GuideShell, Server, block, free_port, release};
 
 const PAGE: &str = "new-cluster.md";
 const CONFIGURE: &str = "Configure the controllers";
@@ -64,26 +61,21 @@ impl Site {
     }
 
     /// A shell on the node, with the variables of both pages.
-    fn shell(&self, id: usize) -> Command {
+    fn shell(&self, id: usize) -> GuideShell {
         let (minor_release, _) = release().rsplit_once('.').expect("a patch level");
-        let mut shell = shell(self.dir.path(), tool_script);
-        shell
-            .env("KRAFTD_PROFILES", self.dir.path().join("profiles"))
-            .env("CONTROLLERS", self.localized("ctl-1:9093,ctl-2:9093"))
-            .env("BROKER", self.localized("b-1:9092"))
-            .env("CONTROLLER_CLIENT_CONFIG", "/dev/null")
-            .env("BROKER_CLIENT_CONFIG", "/dev/null")
-            .env("CONFIG", self.config(id))
-            .env("RELEASE", minor_release)
-            .env("VOTERS", "1,2,3")
-            .env("OTHER", format!("data-{BROKER}"));
-        shell
+        let controllers = self.localized("ctl-1:9093,ctl-2:9093");
+        GuideShell::new(self.dir.path(), &controllers, &self.localized("b-1:9092"))
+            .with("KRAFTD_PROFILES", self.dir.path().join("profiles"))
+            .with("CONFIG", self.config(id))
+            .with("RELEASE", minor_release)
+            .with("VOTERS", "1,2,3")
+            .with("OTHER", format!("data-{BROKER}"))
     }
 
     /// Returns the output of a script that must succeed.
     #[track_caller]
     fn command(&self, id: usize, script: &str) -> String {
-        let ended = run(self.shell(id).args([LIMITED, &self.localized(script)]));
+        let ended = self.shell(id).run(&self.localized(script));
         assert_eq!(ended.code, Some(0), "{script}: {ended:?}");
         ended.out
     }
@@ -113,8 +105,7 @@ impl Site {
     }
 
     fn start(&self, id: usize, command: &str) -> Server {
-        let name = format!("node {id}");
-        Server::start(&name, self.shell(id).arg(format!("exec {command}")))
+        self.shell(id).start(&format!("node {id}"), command)
     }
 
     fn start_controllers(&self) -> [Server; 3] {

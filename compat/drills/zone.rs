@@ -1,15 +1,14 @@
 //! "A zone is lost" of the guide: from two voters and two racks back to three of each.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use serde_json::Value;
 
 use super::REASSIGN;
 use super::status::TIMEOUT;
 use crate::harness::{
-    Block, Builder, CLUSTER_ID, Cluster, Ended, Kind, LIMITED, OLDEST, Server, Voters, block,
-    finding, free_port, mentions, release, run, shell, tool_script, until_finding,
+    Block, Builder, CLUSTER_ID, Cluster, Ended, GuideShell, Kind, OLDEST, Server, Voters, block,
+    finding, free_port, mentions, release, until_finding,
 };
 
 const REMOVE_VOTER: Block = block("voters.md", "Remove a voter", 0);
@@ -87,28 +86,21 @@ fn fill(cluster: &mut Cluster, topic: &str) {
     assert_eq!(output.code, 0, "{output:?}");
 }
 
-/// A script of the guide that works on the node `id`.
-fn script(cluster: &Cluster, text: &str, id: i32, variables: &[(&str, &str)]) -> Command {
+/// A shell that works on the node `id`.
+fn shell(cluster: &Cluster, id: i32, variables: &[(&str, &str)]) -> GuideShell {
     let controllers = cluster.quorum_addresses(&cluster.started_controllers());
-    let mut command = shell(&cluster.path(""), tool_script);
-    command
-        .args([LIMITED, text])
-        .env("KRAFTD_BOOTSTRAP_CONTROLLER", &controllers)
-        .env("KRAFTD_BOOTSTRAP_SERVER", cluster.bootstrap())
-        .env("CONTROLLERS", &controllers)
-        .env("BROKER", cluster.bootstrap())
-        .env("CONTROLLER_CLIENT_CONFIG", "/dev/null")
-        .env("BROKER_CLIENT_CONFIG", "/dev/null")
-        .env("CONFIG", cluster.config_path(id))
-        .env("CLUSTER_ID", CLUSTER_ID)
-        .env("ID", id.to_string())
-        .envs(variables.iter().copied());
-    command
+    GuideShell::new(&cluster.path(""), &controllers, &cluster.bootstrap())
+        .with("KRAFTD_BOOTSTRAP_CONTROLLER", controllers)
+        .with("KRAFTD_BOOTSTRAP_SERVER", cluster.bootstrap())
+        .with("CONFIG", cluster.config_path(id))
+        .with("CLUSTER_ID", CLUSTER_ID)
+        .with("ID", id.to_string())
+        .with_all(variables)
 }
 
 #[track_caller]
 fn step(cluster: &Cluster, text: &str, id: i32, variables: &[(&str, &str)]) -> Ended {
-    let ended = run(&mut script(cluster, text, id, variables));
+    let ended = shell(cluster, id, variables).run(text);
     println!("$ {text}\n{}{}", ended.out, ended.err);
     assert_eq!(ended.code, Some(0), "{text}: {ended:?}");
     ended
@@ -170,7 +162,7 @@ fn drain_with_throttle(cluster: &mut Cluster) {
     step(cluster, &set_rates.replace(RATE, "1000"), LOST_BROKER, &[]);
     step(cluster, list_replicas, LOST_BROKER, &[]);
 
-    let mut command = script(cluster, &execute_without_throttle(), LOST_BROKER, &folder);
+    let mut command = shell(cluster, LOST_BROKER, &folder).command(&execute_without_throttle());
     let mut execution = Server::start("reassign", &mut command);
     until_status_says(cluster, "reassigning", "with a throttle of 1,000 bytes/s");
 

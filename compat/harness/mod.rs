@@ -40,7 +40,7 @@ pub(crate) use cluster::{
 };
 pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use findings::{finding, findings, items, mentions};
-pub(crate) use guide::{Block, LIMITED, block};
+pub(crate) use guide::{Block, GuideShell, block};
 pub(crate) use java::{
     JAVA_OPTIONS, OLDEST, SCRIPTS, exporter_jar, kraftd_path, listed_class_path, release, run_java,
     script_of, shell, tool_script,

@@ -1,8 +1,7 @@
 //! The topics are rescued, but their transaction coordinator is not. An operator follows the
 //! guide, with slips. Each producer has the name of its topic.
 
-use super::guide::{ABORT, KEEP_HANGING, LIST};
-use super::powered::{ADMIN, OFFSETS, Powered, STATE, TIMEOUT};
+use super::powered::{ABORT, ADMIN, KEEP_HANGING, LIST, OFFSETS, Powered, STATE, TIMEOUT};
 use super::waiting::end_the_wait;
 use crate::harness::security::GUEST;
 use crate::harness::{Block, Kind, OLDEST, finding, findings, items, release, until_ok};

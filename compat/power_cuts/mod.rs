@@ -2,7 +2,6 @@
 //! newest writes.
 
 mod endings;
-mod guide;
 mod hanging;
 mod powered;
 mod series;

@@ -10,7 +10,8 @@ use serde_json::Value;
 
 use crate::harness::security::{GUEST, Protocol};
 use crate::harness::{
-    Builder, Cluster, Driver, Kind, Voters, extends_cluster, kraftd, release, run, until_ok,
+    Block, Builder, Cluster, Driver, GuideShell, Kind, Voters, block, extends_cluster, kraftd,
+    release, run, until_ok,
 };
 
 pub(super) const BROKERS: [i32; 3] = [100, 101, 102];
@@ -23,6 +24,14 @@ const RIGHTS: [&str; 2] = [
     "--cluster --operation Describe --operation DescribeConfigs",
     "--topic * --operation Read",
 ];
+
+const FREE_TRANSACTIONS: &str = "Free hanging transactions";
+const FUNCTIONS: Block = block("power-cut.md", FREE_TRANSACTIONS, 0);
+pub(super) const LIST: Block = block("power-cut.md", FREE_TRANSACTIONS, 1);
+pub(super) const KEEP_HANGING: Block = block("power-cut.md", FREE_TRANSACTIONS, 2);
+pub(super) const ABORT: Block = block("power-cut.md", FREE_TRANSACTIONS, 3);
+/// The guide's value for producers with the default timeout.
+const WAIT: &str = "90";
 
 /// For each partition, the bytes of its log that all replicas have.
 pub(super) type Logs = BTreeMap<String, Vec<u8>>;
@@ -94,6 +103,36 @@ impl Powered {
     #[track_caller]
     pub(super) fn client(&mut self, words: &[&str]) -> Vec<String> {
         self.job("transactions", words)
+    }
+
+    /// The lines that a step of the guide prints, or its errors.
+    pub(super) fn step(&mut self, step: Block, user: &str) -> Result<Vec<String>, String> {
+        let shell = GuideShell::new(
+            &self.path(""),
+            &self.controller_addresses(),
+            &self.bootstrap(),
+        )
+        .with("CONTROLLER_CLIENT_CONFIG", self.client_file(user))
+        .with("BROKER_CLIENT_CONFIG", self.client_file(user))
+        .with("BROKER_IDS", BROKERS.map(|id| id.to_string()).join(" "))
+        .with("WAIT", WAIT);
+        let script = format!("set +e\n{}{}", FUNCTIONS.text(), step.text());
+
+        let ended = shell.run_with_driver(&mut self.driver, &script);
+        if ended.code != Some(0) || !ended.err.is_empty() {
+            return Err(ended.err);
+        }
+        Ok(ended.out.lines().map(str::to_owned).collect())
+    }
+
+    /// Follows all steps, and returns the lines of the aborted transactions.
+    pub(super) fn free_transactions(&mut self) -> Result<Vec<String>, String> {
+        if self.step(LIST, ADMIN)?.is_empty() {
+            return Ok(Vec::new());
+        }
+        let hanging = self.step(KEEP_HANGING, ADMIN)?;
+        self.step(ABORT, ADMIN)?;
+        Ok(hanging)
     }
 
     /// The metadata of each partition by its name, once `is_wanted` accepts them all.

@@ -6,9 +6,12 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::guide::{COMPARE_AGAIN, END_WAIT, WAIT_FOR_ALL};
 use super::powered::{ADMIN, BROKERS, Powered, TIMEOUT, last_leader};
-use crate::harness::{finding, mentions, run, until_status};
+use crate::harness::{Block, block, finding, mentions, run, until_status};
+
+const WAIT_FOR_ALL: Block = block("power-cut.md", "Extend the wait", 0);
+const END_WAIT: Block = block("power-cut.md", "End the wait", 0);
+const COMPARE_AGAIN: Block = block("power-cut.md", "End the wait", 1);
 
 fn expect_status(cluster: &Powered, is_wanted: impl Fn(&Value) -> bool) {
     let read = || cluster.document(&["status"]);

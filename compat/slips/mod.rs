@@ -7,7 +7,6 @@
 
 mod clients;
 mod files;
-mod guide;
 mod majority;
 mod moves;
 mod record;

@@ -3,11 +3,10 @@
 use std::fs;
 
 use super::files::{BROKERS, CONTROLLERS, write};
-use super::guide::{Block, block};
 use super::recovery::start;
 use super::short_stop::{Move, until_later_epoch};
 use super::trial::{Trial, copy};
-use crate::harness::{OLDEST, Voters, phrase, release};
+use crate::harness::{Block, OLDEST, Voters, block, phrase, release};
 
 const UNREGISTER: Block = block("voters.md", "Remove a voter", 1);
 

@@ -3,9 +3,9 @@
 use std::fs;
 
 use super::files::METADATA;
-use super::guide::{Block, block};
 use super::record::Answer;
 use super::trial::{Trial, copy};
+use crate::harness::{Block, block};
 
 const COMPARE: Block = block("emergencies.md", "Lost majority", 0);
 const RECOVER: Block = block("emergencies.md", "Lost majority", 1);

@@ -4,11 +4,10 @@ use std::fs;
 use std::time::Duration;
 
 use super::files::{ADMIN, CONTROLLERS, METADATA};
-use super::guide::{Block, block};
 use super::record::Answer;
 use super::recovery::start;
 use super::trial::{Trial, copy};
-use crate::harness::{now, until};
+use crate::harness::{Block, block, now, until};
 
 const CHECK: Block = block("combined-nodes.md", "Move with a short stop", 0);
 const WRITE: Block = block("combined-nodes.md", "Move with a short stop", 1);

@@ -8,11 +8,10 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::files::{ADMIN, BROKERS, CONTROLLERS};
-use super::guide::{Block, block};
 use super::switch::{self, CALM, CHECKLIST, JAVA_MODE, PROTECTIONS, REPLACED, STAGE_2, edit_file};
 use super::trial::{Trial, java};
 use crate::harness::{
-    Driver, Kind, Server, free_port, http_get, kraftd_path, phrase, release, until,
+    Block, Driver, Kind, Server, block, free_port, http_get, kraftd_path, phrase, release, until,
 };
 use crate::quorum::messages::producing::{PARTITIONS, Produced, TOPIC};
 
@@ -100,10 +99,10 @@ impl Switch {
         let id = CONTROLLERS[0];
         let port = free_port();
         let address = format!("127.0.0.1:{port}");
-        let mut shell = self.trial.shell(id, &[("OBSERVER_HTTP", &address)]);
+        let shell = self.trial.shell(id, &[("OBSERVER_HTTP", &address)]);
         // Without the profile, the observer has no credentials.
-        shell.env("KRAFTD_PROFILES", self.trial.cluster.path("no-profiles"));
-        let mut observer = Server::start("observer", shell.arg(format!("exec {}", OBSERVE.text())));
+        let shell = shell.with("KRAFTD_PROFILES", self.trial.cluster.path("no-profiles"));
+        let mut observer = shell.start("observer", &OBSERVE.text());
         observer.until_says(phrase("Caught up with the source"));
 
         for broker in BROKERS {

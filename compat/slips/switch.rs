@@ -4,12 +4,11 @@ use std::fs;
 use std::time::Duration;
 
 use super::files::{ADMIN, BROKERS, CONTROLLERS};
-use super::guide::{Block, block};
 use super::record::Answer;
 use super::recovery::Recovery;
 use super::trial::{Trial, java};
 use crate::harness::security::password;
-use crate::harness::{Kind, Voters, until};
+use crate::harness::{Block, Kind, Voters, block, until};
 
 pub(super) const STAGE_2: &str = "2. Run one kraftd voter";
 const PROTECT: &str = "Turn the protections on";

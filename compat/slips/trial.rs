@@ -8,17 +8,21 @@ use std::{env, fs, thread};
 
 use rustix::process::Signal;
 
-use super::files::{BROKERS, CONTROLLERS, SHORT_TIMEOUTS, nodes, write};
+use super::files::{ADMIN, BROKERS, CONTROLLERS, SHORT_TIMEOUTS, nodes, write};
 use super::record::{Answer, Record};
 use crate::harness::{
-    Cluster, JAVA_STARTED, Kind, Roles, Server, Timeout, Voters, http_get, phrase, release, run,
-    test_name, within,
+    Block, CLUSTER_ID, Cluster, GuideShell, JAVA_STARTED, Kind, Roles, Server, Timeout, Voters,
+    block, http_get, phrase, release, run, test_name, within,
 };
 
 /// A Java broker that finds no quorum ends earlier by itself.
 const START_MAX: Duration = Duration::from_secs(180);
 /// The guide allows 30 s for the last combined node.
 const STOP_MAX: Duration = Duration::from_secs(15);
+/// A finding that lasts so long is no passing effect of an election or a start.
+const SETTLE_MAX: Duration = Duration::from_secs(15);
+
+const SAVE_PROFILE: Block = block("first-look.md", "Save a profile", 0);
 
 pub(super) fn java() -> Kind {
     Kind::Java(release())
@@ -204,6 +208,59 @@ impl Trial {
     pub(super) fn restore_file(&mut self, id: i32) {
         self.note(format!("> restore the first file of {id}"));
         copy(&self.first_config(id), &self.cluster.config_path(id));
+    }
+
+    /// Runs a block on a node, with more variables than those of the guide's first page.
+    pub(super) fn step(&mut self, block: Block, id: i32, more: &[(&str, &str)]) -> Answer {
+        self.command(&block.text(), id, more)
+    }
+
+    pub(super) fn command(&mut self, script: &str, id: i32, more: &[(&str, &str)]) -> Answer {
+        let ended = self.shell(id, more).run(script);
+        let (script, code, text) = (script.trim(), ended.code, ended.out + &ended.err);
+        self.note(format!("{id}$ {script} {more:?}\n{text}exit {code:?}"));
+        if code == Some(0) { Ok(text) } else { Err(text) }
+    }
+
+    /// A shell on a node, with the guide's variables.
+    pub(super) fn shell(&self, id: i32, more: &[(&str, &str)]) -> GuideShell {
+        let cluster = &self.cluster;
+        let controller_login = cluster.path("logins/controllers.properties");
+        write(&controller_login, &self.controller_login_lines());
+
+        let controllers = cluster.quorum_addresses(&self.voters);
+        let brokers = cluster.addresses(&self.brokers);
+        let mut shell = GuideShell::new(&cluster.path(""), &controllers, &brokers)
+            .with("KRAFTD_PROFILES", cluster.path("profiles"))
+            .with("CONTROLLER_CLIENT_CONFIG", controller_login)
+            .with("BROKER_CLIENT_CONFIG", self.broker_login(ADMIN))
+            .with("CONFIG", cluster.config_path(id))
+            .with("DIR", cluster.log_dir(id))
+            .with("CLUSTER_ID", CLUSTER_ID)
+            .with("ID", id.to_string());
+        if CONTROLLERS.contains(&id) {
+            shell = shell.with("HTTP", cluster.http_address(id));
+        }
+        shell.with_all(more)
+    }
+
+    /// Repeats a command that only reads until it succeeds, or else returns its last failure.
+    pub(super) fn settled(&mut self, script: &str) -> Answer {
+        let mut timeout = Timeout::new(SETTLE_MAX);
+        loop {
+            let answer = self.command(script, self.voters[0], &[]);
+            if answer.is_ok() || !timeout.lasts() {
+                return answer;
+            }
+            self.record.journal.pop();
+            thread::park_timeout(Duration::from_secs(1));
+        }
+    }
+
+    /// The block ends with `kraftd status`, whose verdict does not matter here.
+    pub(super) fn save_profile(&mut self) {
+        let (Ok(text) | Err(text)) = self.step(SAVE_PROFILE, self.voters[0], &[]);
+        assert!(self.cluster.path("profiles").exists(), "{text}");
     }
 }
 

@@ -1,10 +1,9 @@
 //! Slips in "Replace a voter".
 
 use super::files::CONTROLLERS;
-use super::guide::{Block, block};
 use super::record::Answer;
 use super::trial::Trial;
-use crate::harness::{Kind, Voters, phrase};
+use crate::harness::{Block, Kind, Voters, block, phrase};
 
 const FORMAT_STATIC: Block = block("voters.md", "Replace a voter", 0);
 const FORMAT_DYNAMIC: Block = block("voters.md", "Add a voter", 0);
