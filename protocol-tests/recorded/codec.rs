@@ -94,6 +94,8 @@ fn recorded_requests_and_responses_encoded_again_byte_for_byte() {
         let response_version = if is_known { it.version } else { 0 };
         if is_known {
             assert_same::<ApiVersionsRequest>(&it.case, it.version, &it.request);
+        } else {
+            assert!(ApiVersionsRequest::decode(&mut it.request.clone(), it.version).is_err());
         }
         assert_same::<ApiVersionsResponse>(&it.case, response_version, &it.response);
     }

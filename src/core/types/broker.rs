@@ -84,8 +84,6 @@ pub enum NoteKind {
     Delayed = 0,
     /// The broker is active, but no recent heartbeat shows that its registered process runs.
     Absent = 1,
-    /// The controller keeps refusing the broker's registration. Only kraftd 0.2.0 sends this kind.
-    Refused = 2,
     /// The controller reaches none of the broker's listeners; the sentence is the last address.
     Unwatched = 3,
     /// The controller keeps replicas on a new disk of the broker from leading.
@@ -130,7 +128,6 @@ impl NoteKind {
         let all = [
             Self::Delayed,
             Self::Absent,
-            Self::Refused,
             Self::Unwatched,
             Self::NewDisk,
             Self::Setting,

@@ -39,13 +39,25 @@ pub(super) fn merge(local: &mut BrokerFacts, reported: BrokerFacts) {
         local.controllers_property_if_cut_off = reported.controllers_property_if_cut_off;
     }
 
+    local
+        .new_connection
+        .replace_if_better(reported.new_connection);
     local.certificate.replace_if_worse(reported.certificate);
+    // A JVM pauses only now and then, so one quick response does not refute a slow one.
     local.slow_response.replace_if_worse(reported.slow_response);
 
-    (local.stalled_coordinators).replace_if_longer(reported.stalled_coordinators);
-    (local.hanging_transactions).replace_if_longer(reported.hanging_transactions);
+    local
+        .stalled_coordinators
+        .replace_if_longer(reported.stalled_coordinators);
+    local
+        .hanging_transactions
+        .replace_if_longer(reported.hanging_transactions);
+
+    // A complete local comparison is newer, which matters just after a fix.
     if local.config_differences.gap().is_some() {
-        (local.config_differences).replace_if_longer(reported.config_differences);
+        local
+            .config_differences
+            .replace_if_longer(reported.config_differences);
     }
 
     local.measured_for_ms = local.measured_for_ms.max(reported.measured_for_ms);

@@ -60,7 +60,8 @@ fn limited_facts(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Brokers {
     let (kept_disks, dropped_disks) = disks.split_at(limit.min(disks.len()));
     let mut disks_by_broker = BTreeMap::<i32, Vec<Disk>>::new();
     for &disk in kept_disks {
-        (disks_by_broker.entry(disk.broker).or_default()).push(disk.clone());
+        let own_disks = disks_by_broker.entry(disk.broker).or_default();
+        own_disks.push(disk.clone());
     }
 
     let mut limited = Brokers::new();
@@ -123,6 +124,7 @@ mod tests {
     use kraftd_common::layers::Place;
     use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Right};
     use kraftd_core::types::Timestamp;
+    use kraftd_core::types::java_order::string_hash;
 
     use super::*;
     use crate::facts::broker::{ConfigDifference, Replication, SlowResponse};
@@ -181,13 +183,10 @@ mod tests {
 
     #[test]
     fn layout_changes_only_with_a_new_tag() {
+        // The JSON has the names of the fields in their order, and the bytes have their types.
+        let json = serde_json::to_string(&sample()).unwrap();
         let bytes = postcard::to_vec(&sample()).unwrap();
-        let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:x}")));
-        let pinned = concat!(
-            "11200000100000010034120180100000024516501000001000",
-            "0000000156010001000001117416b1311320126816f1101207",
-        );
-        assert_eq!(hex, pinned);
+        assert_eq!(string_hash(&format!("{json}{bytes:?}")), 0, "{json}");
     }
 
     #[test]

@@ -158,11 +158,15 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.complete_reassignment();
         self.update_elr();
 
-        let mut choice = self.leader_choice();
         let must_wait =
             |choice| gate.is_some_and(|gate| gate.defers(self.partition, &self.replicas, choice));
-        let deferred_choice = choice.take_if(|choice| must_wait(*choice));
-        let deferred = deferred_choice.map(|choice| DeferredElection::new(self.partition, choice));
+        let (choice, deferred) = match self.leader_choice() {
+            Some(choice) if must_wait(choice) => {
+                (None, Some(DeferredElection::new(self.partition, choice)))
+            }
+            choice => (choice, None),
+        };
+
         self.write_leader(choice, &mut record);
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, self.old.replicas()) {
             // Writing the same leader again bumps the leader epoch, so that fetches from the
