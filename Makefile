@@ -6,7 +6,7 @@ SHELL := bash
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
 # The release whose schemas, levels and keys kraftd implements.
 REFERENCE := 4.4.0
-# The release of the brokers, tools and Java controllers in drills, runbooks and the switch.
+# The release of the brokers, tools and Java controllers in the scenes and the runbooks.
 export KAFKA ?= $(REFERENCE)
 # Some shells export the user's group under this name. Only the command line may set it.
 GROUP :=
@@ -73,7 +73,7 @@ unit: needs/$(BUILDING) $(TASKS) ## only the unit tests (T=raft:: or CRATE=core|
 	$(TASKS) filtered cargo test --no-fail-fast $(addprefix --package kraftd-,$(CRATE)) --lib -- $(FILTER)
 
 # These suites have programs of their own. All others are in the program `compat`.
-SCRIPTED_SUITES := kafka-suite kerberos runbooks monitoring deployments
+SCRIPTED_SUITES := kafka-suite kerberos runbooks prometheus deployments
 
 .PHONY: scenes
 ifneq ($(filter $(SCRIPTED_SUITES),$(S)),)
@@ -125,7 +125,7 @@ golden: needs/$(BUILDING) ## rewrite the expected traces, tables and outputs; re
 ci: needs/$(WITH_KAFKA)+python+openssl+linters+glibc+namespaces+packages $(TASKS) ## the rest of CI: linters, models, and a scene for each promise of the README (T=filter)
 	@$(TASKS) stages $@ '$(if $(T),,lint; all-features; patch-applies); ci-build' 'ci-jars' \
 	  then 'scenes GROUP=ci; scenes GROUP=promises' 'tools; model-twins-short; $(if $(T),,$(CI_MODELS))' \
-	  then '$(if $(T),,scenes S=kafka-suite GROUP=ci)' '$(if $(T),,scenes S=monitoring; demo STAY=no)'
+	  then '$(if $(T),,scenes S=kafka-suite GROUP=ci)' '$(if $(T),,scenes S=prometheus; demo STAY=no)'
 
 CI_MODELS := sim-short; sim-seeds SEEDS=100 FROM=$(FRESH_SEED) NICE=19
 LINTS := lint-format lint-clippy lint-slow-tests
@@ -133,7 +133,7 @@ LINTS := lint-format lint-clippy lint-slow-tests
 .PHONY: bench
 bench: needs/$(BUILDING)$(if $(filter steps,$(WHAT)),,+java+maven) $(TASKS) ## benchmarks beside the Java controller (WHAT=name; see docs/testing.md)
 ifeq ($(WHAT),crash)
-	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") SCENES="$(FILTER)" $(BENCHMARKS) drills::crashes::bench
+	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") SCENES="$(FILTER)" $(BENCHMARKS) advice::crashes::bench
 else ifeq ($(WHAT),outages)
 	@$(MAKE) --no-print-directory needs/glibc
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
@@ -172,13 +172,13 @@ ALL := test ci upgrade rustdoc macos sim-fixed 'model-twins STEPS=4' power \
   'scenes GROUP=long' \
   'scenes S=chaos GROUP=suite TIME=120 JAVA_VOTER=1' \
   'scenes S=agreement GROUP=ci,suite SEEDS=5 COUNT=800' \
-  'scenes S=twins T=differences' \
-  'scenes S=mistakes T=aged/led/at-once' \
-  'scenes S=drills T=each_kind_of' \
+  'scenes S=java_comparison T=differences' \
+  'scenes S=config_errors T=aged/led/at-once' \
+  'scenes S=advice T=each_kind_of' \
   'scenes S=outages GROUP=suite' \
-  'scenes S=watched T=kraftd/outage' \
-  'scenes S=slips T=switch/' \
-  'scenes S=slips T=four_stages KAFKA=3.9.2' \
+  'scenes S=monitoring T=kraftd/outage' \
+  'scenes S=procedure_errors T=switch/' \
+  'scenes S=procedure_errors T=four_stages KAFKA=3.9.2' \
   'scenes S=runbooks' \
   'scenes S=platforms GROUP=ci STRIMZI=full COMPAT_THREADS=1' \
   'scenes S=kerberos' \
@@ -194,19 +194,19 @@ SOAK := 'scenes S=kafka-suite' sim-long model-twins planted growth \
   'bench WHAT=sick' \
   'scenes S=commands T=observer:: KRAFTD_OBSERVER_SECONDS=600 COMPAT_THREADS=1' \
   'scenes S=quorum T=adoption:: COMPAT=full ADOPTION_SECONDS=1800' \
-  'scenes S=mistakes,twins,drills,slips,power_cuts GROUP=suite' \
+  'scenes S=config_errors,java_comparison,advice,procedure_errors,power_cuts GROUP=suite' \
   'scenes S=agreement GROUP=ci,suite SEEDS=20' \
-  'scenes S=drills T=drills::remedies COMPAT_CONTROLLER=java' \
-  'scenes S=outages,watched GROUP=suite COMPAT=full' \
+  'scenes S=advice T=advice::remedies COMPAT_CONTROLLER=java' \
+  'scenes S=outages,monitoring GROUP=suite COMPAT=full' \
   'scenes GROUP=promises KAFKA=3.9.2' \
-  'scenes S=calm GROUP=long KAFKA=3.9.2' \
-  'scenes S=monitoring KAFKA=3.9.2' \
+  'scenes S=false_alarms GROUP=long KAFKA=3.9.2' \
+  'scenes S=prometheus KAFKA=3.9.2' \
   'upgrade KAFKA=3.9.2' \
-  'scenes S=drills GROUP=suite KILLS=3 KAFKA=3.9.2' \
+  'scenes S=advice GROUP=suite KILLS=3 KAFKA=3.9.2' \
   'scenes S=runbooks KAFKA=3.9.2' \
   'scenes S=quorum T=adoption:: COMPAT=full KAFKA=3.9.2' \
   'scenes S=agreement GROUP=ci,suite SEEDS=20 KAFKA=3.9.2' \
-  'scenes S=mistakes,watched,slips GROUP=suite KAFKA=3.9.2' \
+  'scenes S=config_errors,monitoring,procedure_errors GROUP=suite KAFKA=3.9.2' \
   'scenes S=outages GROUP=suite COMPAT=full KAFKA=3.9.2' \
   'scenes S=power_cuts GROUP=suite CUTS=3 KAFKA=3.9.2'
 
@@ -398,7 +398,7 @@ scenes-runbooks: needs/$(WITH_KAFKA)+python+openssl debug
 	compat/jars.sh $(REFERENCE) $(KAFKA)
 	python3 -B compat/operations/runbooks.py $(FILTER)
 
-scenes-monitoring: needs/$(WITH_KAFKA)+python+packages debug
+scenes-prometheus: needs/$(WITH_KAFKA)+python+packages debug
 	compat/jars.sh $(REFERENCE) $(KAFKA)
 	python3 -B compat/operations/monitoring.py target/debug/kraftd $(FILTER)
 

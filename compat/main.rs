@@ -4,22 +4,22 @@
 //! Plain `cargo test --test compat` would run all scenes and benchmarks at once. `make scenes`
 //! selects them, and gives each suite its settings. docs/testing.md explains the variables.
 
+mod advice;
 mod agreement;
 mod brokers;
-mod calm;
 mod chaos;
 mod commands;
+mod config_errors;
 mod differential;
-mod drills;
+mod false_alarms;
 mod files;
 mod harness;
+mod java_comparison;
 mod memory;
-mod mistakes;
+mod monitoring;
 mod outages;
 mod platforms;
 mod power_cuts;
+mod procedure_errors;
 mod quorum;
 mod secure;
-mod slips;
-mod twins;
-mod watched;

@@ -23,7 +23,7 @@ BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]
 if RELEASE == "3.9":
     del BLOCKS["Make a static quorum dynamic", 0], BLOCKS["Remove a voter", 1]
-# compat/slips/stages.rs goes through the stages that a test cluster can skip.
+# compat/procedure_errors/stages.rs goes through the stages that a test cluster can skip.
 BLOCKS = {key: block for key, block in BLOCKS.items()
           if key[0] not in ("1. Shadow the Java controller", "3. Let kraftd lead")}
 REPLACE, SWITCH = "2. Run one kraftd voter", "Turn the protections on"

@@ -1,4 +1,5 @@
-//! `move` with files, `apply`, and the first start on their directories. `compat/slips` runs Java.
+//! `move` with files, `apply`, and the first start on their directories.
+//! `compat/procedure_errors` runs Java.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};

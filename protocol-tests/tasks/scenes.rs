@@ -276,8 +276,8 @@ mod tests {
     const LIFE: &str = "brokers::life::works::test";
     const LADDER: &str = "brokers::ladder::upgrades::long";
     const BENCH: &str = "brokers::bench::waits::bench";
-    const SWITCH: &str = "slips::guide_switches::promises";
-    const TABLE: &str = "slips::table::suite";
+    const SWITCH: &str = "procedure_errors::guide_switches::promises";
+    const TABLE: &str = "procedure_errors::table::suite";
 
     fn select(
         suites: &'static str,
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn word_that_is_in_no_name_selects_rows_of_the_tables() {
-        let selection = select("slips", "", "move/");
+        let selection = select("procedure_errors", "", "move/");
 
         assert_eq!(selection.tests, [TABLE]);
         assert_eq!(selection.rows, ["move/"]);
@@ -312,7 +312,7 @@ mod tests {
     fn word_that_can_select_nothing_is_reported_beside_a_good_one() {
         assert_eq!(select("brokers", "", "life,lief").unknown_words, ["lief"]);
         assert_eq!(
-            select("slips", "promises", "move/").unknown_words,
+            select("procedure_errors", "promises", "move/").unknown_words,
             ["move/"]
         );
         assert_eq!(select("", "", "move/").unknown_words, ["move/"]);

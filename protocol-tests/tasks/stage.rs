@@ -1,4 +1,4 @@
-//! A stage is a target of the Makefile with its variables, such as `scenes S=slips KAFKA=3.9.2`.
+//! A stage is a target of the Makefile with its variables, such as `scenes S=secure KAFKA=3.9.2`.
 
 use std::process::Command;
 use std::time::Instant;

@@ -28,7 +28,7 @@ const PLAIN: Suite = Suite {
 };
 
 /// The suite whose tests mount small file systems, in every group.
-pub(crate) const MOUNTING_SUITE: &str = "watched";
+pub(crate) const MOUNTING_SUITE: &str = "monitoring";
 pub(crate) const ONLY_START: &str = r#"exec "$@""#;
 
 pub(crate) const SUITES: [Suite; 9] = [
@@ -44,16 +44,16 @@ pub(crate) const SUITES: [Suite; 9] = [
         ..PLAIN
     },
     Suite {
-        name: "drills",
+        name: "advice",
         needs: &["glibc"],
         defaults: &[("COMPAT", "full"), ("KILLS", "200")],
         ..PLAIN
     },
     Suite {
-        name: "mistakes",
+        name: "config_errors",
         needs: &["namespaces", "bridges"],
         has_tables: true,
-        in_namespace: Some(r#"mount --bind compat/mistakes/hosts.txt /etc/hosts; exec "$@""#),
+        in_namespace: Some(r#"mount --bind compat/config_errors/hosts.txt /etc/hosts; exec "$@""#),
         ..PLAIN
     },
     Suite {
@@ -72,13 +72,13 @@ pub(crate) const SUITES: [Suite; 9] = [
         ..PLAIN
     },
     Suite {
-        name: "slips",
+        name: "procedure_errors",
         needs: &["openssl"],
         has_tables: true,
         ..PLAIN
     },
     Suite {
-        name: "twins",
+        name: "java_comparison",
         ..PLAIN
     },
     Suite {

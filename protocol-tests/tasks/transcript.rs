@@ -116,7 +116,7 @@ mod tests {
 
     const OUTPUT: &str = "
 running 3 tests
-test slips::table ... move/run-twice: FAILED after 41s (load 2.1)
+test procedure_errors::table ... move/run-twice: FAILED after 41s (load 2.1)
 failures:
 
 ---- raft::votes stdout ----
@@ -124,7 +124,7 @@ failures:
 
 failures:
     raft::votes
-    slips::table
+    procedure_errors::table
 
 test result: FAILED. 1 passed; 2 failed
 running 1 test
@@ -142,7 +142,7 @@ make sim SEED=7 SCRIPT=3 fails: law broken";
         let expected = [
             named("move/run-twice"),
             named("raft::votes"),
-            named("slips::table"),
+            named("procedure_errors::table"),
             named("kafka.api.AclTest#testDeny"),
             Failure::Command("make sim SEED=7 SCRIPT=3".to_owned()),
         ];

@@ -1,4 +1,5 @@
-//! The same observations during different operations. `compat/calm/` plays them on real processes.
+//! The same observations during different operations. `compat/false_alarms/` plays them on
+//! real processes.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The findings for given records. `compat/drills/status.rs` compares with real brokers.
+//! The findings for given records. `compat/advice/status.rs` compares with real brokers.
 
 mod advice;
 mod applications;

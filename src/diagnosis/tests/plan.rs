@@ -1,4 +1,4 @@
-//! Plans for random clusters. `compat/drills/maintenance.rs` executes one.
+//! Plans for random clusters. `compat/advice/maintenance.rs` executes one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! `compat/drills/disks/second_process.rs` follows this advice with real brokers.
+//! `compat/advice/disks/second_process.rs` follows this advice with real brokers.
 
 use kraftd_core::types::{BrokerNote, NoteKind};
 

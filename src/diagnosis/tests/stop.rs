@@ -1,4 +1,4 @@
-//! `can-stop`. `compat/drills/maintenance.rs` compares its forecast with real stops.
+//! `can-stop`. `compat/advice/maintenance.rs` compares its forecast with real stops.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! The advice and the plans from the loss of a broker or a zone back to full strength.
-//! `compat/drills/zone.rs` follows them with real brokers.
+//! `compat/advice/zone.rs` follows them with real brokers.
 
 use super::plan::plan;
 use super::stop::question;

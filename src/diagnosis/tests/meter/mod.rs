@@ -1,4 +1,4 @@
-//! The meter beside model brokers. `compat/watched` has the real ones.
+//! The meter beside model brokers. `compat/monitoring` has the real ones.
 
 mod growth;
 mod new_replicas;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::Drill;
-use crate::drills::cluster::builder;
-use crate::drills::status::expect_finding;
+use crate::advice::cluster::builder;
+use crate::advice::status::expect_finding;
 use crate::harness::{Kind, block, mentions};
 
 impl Drill {

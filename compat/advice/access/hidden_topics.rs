@@ -8,8 +8,8 @@ use kafka_protocol::messages::{
 };
 use serde_json::Value;
 
-use crate::drills::cluster::{DEFAULT_SESSION, builder};
-use crate::drills::status::eventually;
+use crate::advice::cluster::{DEFAULT_SESSION, builder};
+use crate::advice::status::eventually;
 use crate::harness::{CONTROLLER, Cluster, Kind, call, connect, items, mentions};
 
 const ANY: i8 = 1;
@@ -44,7 +44,7 @@ fn each_kind_of_acl_turns_best_copy_off_until_its_removal() {
     let open = "super.users=User:admin\nallow.everyone.if.no.acl.found=true";
     let mut cluster = builder(Kind::Kraftd, &[2])
         .lines(&[DEFAULT_SESSION])
-        .lines(&[crate::drills::AUTHORIZER])
+        .lines(&[crate::advice::AUTHORIZER])
         .broker_lines(&[open])
         .launch(&["--release-version", "3.9"]);
     (0..20).for_each(|number| cluster.create(&format!("t{number}.x"), "2", &[]));

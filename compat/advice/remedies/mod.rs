@@ -30,7 +30,7 @@ const ELSEWHERE: [&str; 9] = [
     "replace-voter",
     // `quorum/histories.rs`
     "keep-history",
-    // `calm/disturbed.rs`
+    // `false_alarms/disturbed.rs`
     "throttle-reassignments",
 ];
 

@@ -1,7 +1,7 @@
 //! A new broker starts with the `node.id` of a running one, and the operator follows the advice.
 
-use crate::drills::cluster::{DEFAULT_SESSION, builder};
-use crate::drills::status::{eventually, status};
+use crate::advice::cluster::{DEFAULT_SESSION, builder};
+use crate::advice::status::{eventually, status};
 use crate::harness::{CONTROLLER, Cluster, Kind, Row, finding, release};
 
 const CAN_STOP: [&str; 4] = ["can-stop", "--node=2", "--min-isr=1", "--allow-unavoidable"];
