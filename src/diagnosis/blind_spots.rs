@@ -83,20 +83,13 @@ impl MissingFactFix {
 /// of facts share a name, so that the line stays short.
 const fn area_name(need: Need) -> &'static str {
     match need {
-        Need::Metadata => "partitions",
         Need::Log => "metadata log",
-        Need::History => "past events",
-        Need::AllTopics => "hidden topics",
-        Need::Moves => "reassignments",
-        Need::TopicSettings => "topic configs",
         Need::Leader => "quorum",
         Need::Voters | Need::OwnViews | Need::Storage | Need::VoterSettings => "controllers",
-        Need::Disks => "disks",
         Need::LogEnds | Need::Delays | Need::Samples => "replication",
         Need::Settings | Need::InForce => "broker configs",
         Need::Responses | Need::Entrance | Need::Certificates => "listeners",
-        Need::Coordinators => "group coordinators",
-        Need::Transactions => "open transactions",
+        _ => need.title(),
     }
 }
 

@@ -11,9 +11,9 @@ use kraftd_core::types::quote;
 use super::conflicts::numeric_config_by_broker;
 use super::table::Check;
 use crate::facts::layout::{
-    SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, is_obsolete_config_value, is_too_small,
+    CONSUMER_OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, is_obsolete_config_value,
+    is_too_small,
 };
-use crate::facts::meter::OFFSETS_TOPIC;
 use crate::facts::settings::{
     BROKER_SIZE_LIMIT_KEYS, OFFSETS_REPLICATION_FACTOR_KEY, SHARE_STATE_REPLICATION_FACTOR_KEY,
     TRANSACTIONS_REPLICATION_FACTOR_KEY,
@@ -30,7 +30,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
         subject,
         Check::GroupsImpossible,
         "consumer group",
-        OFFSETS_TOPIC,
+        CONSUMER_OFFSETS_TOPIC,
         OFFSETS_REPLICATION_FACTOR_KEY,
     );
 

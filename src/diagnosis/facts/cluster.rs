@@ -73,14 +73,23 @@ impl ClusterFacts {
         Quorum::new(&self.answers)
     }
 
+    /// The id of each active broker, with its facts if it was queried.
+    pub(super) fn of_active_brokers<'a>(
+        &'a self,
+        image: &'a Image,
+    ) -> impl Iterator<Item = (i32, Option<&'a BrokerFacts>)> {
+        let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
+        active_brokers.map(|broker| (broker.id.0, self.brokers.get(&broker.id.0)))
+    }
+
     /// Whether every active broker has an entry in `brokers` that satisfies `predicate`.
     pub fn all_active_brokers_satisfy(
         &self,
         image: &Image,
         predicate: fn(&BrokerFacts) -> bool,
     ) -> bool {
-        let mut active_brokers = image.brokers().values().filter(|broker| broker.is_active());
-        active_brokers.all(|broker| self.brokers.get(&broker.id.0).is_some_and(predicate))
+        self.of_active_brokers(image)
+            .all(|(_, facts)| facts.is_some_and(predicate))
     }
 
     /// The configs of each active broker that has reported them.
@@ -88,13 +97,8 @@ impl ClusterFacts {
         &'a self,
         image: &'a Image,
     ) -> impl Iterator<Item = (i32, &'a Settings)> {
-        let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
-        active_brokers.filter_map(|broker| {
-            Some((
-                broker.id.0,
-                self.brokers.get(&broker.id.0)?.settings.value()?,
-            ))
-        })
+        self.of_active_brokers(image)
+            .filter_map(|(id, facts)| Some((id, facts?.settings.value()?)))
     }
 
     /// The highest `min.insync.replicas` of the active brokers. `None` unless every active broker
@@ -134,18 +138,15 @@ impl ClusterFacts {
     /// Whether an active broker has not reported its static config, but probably will: it has just
     /// started, or has not responded yet.
     pub(crate) fn awaits_broker_settings(&self, image: &Image) -> bool {
-        let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
         let has_any = self.broker_settings(image).next().is_some();
-        active_brokers
-            .map(|broker| self.brokers.get(&broker.id.0))
-            .any(|facts| {
-                match facts.map_or(Some(&Reason::NotAsked), |facts| facts.settings.gap()) {
-                    Some(Reason::Failed(call)) => !call.is_rejection,
-                    Some(Reason::Unanswered) => true,
-                    Some(Reason::NotAsked) => has_any,
-                    _ => false,
-                }
-            })
+        self.of_active_brokers(image).any(|(_, facts)| {
+            match facts.map_or(Some(&Reason::NotAsked), |facts| facts.settings.gap()) {
+                Some(Reason::Failed(call)) => !call.is_rejection,
+                Some(Reason::Unanswered) => true,
+                Some(Reason::NotAsked) => has_any,
+                _ => false,
+            }
+        })
     }
 
     /// In which topics the active controller holds unclean elections. Its `server.properties`

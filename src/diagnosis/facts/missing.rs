@@ -67,12 +67,6 @@ pub(super) fn missing_metadata_log(subject: &Subject<'_>) -> MissingReasons {
 }
 
 impl Subject<'_> {
-    /// Whether any partition can have a follower. That requires at least one partition and two
-    /// brokers.
-    pub(super) fn has_followers(&self) -> bool {
-        self.image().partition_count() > 0 && self.image().brokers().len() > 1
-    }
-
     /// Replaces [`Reason::NotAsked`] with [`Reason::TurnedOff`] if a config has disabled this
     /// node's queries of the brokers. Other reasons are returned unchanged.
     pub(super) fn refine_reason(&self, reason: &Reason) -> Reason {
@@ -94,19 +88,18 @@ impl Subject<'_> {
         &self,
         why_missing: fn(&BrokerFacts) -> Option<&Reason>,
     ) -> MissingReasons {
-        let active_brokers = self.image().brokers().values().filter(|broker| {
-            broker.is_active() && !matches!(self.scope, Scope::Broker(id) if id != broker.id.0)
-        });
+        let is_in_scope = |id: i32| !matches!(self.scope, Scope::Broker(other) if other != id);
+        let active_brokers = self.facts.of_active_brokers(self.image());
+        let checked_brokers = active_brokers.filter(|(id, _)| is_in_scope(*id));
 
         // Finding this reads the notes about all brokers.
         let not_asked = self.refine_reason(&Reason::NotAsked);
-        let reasons_by_broker = active_brokers.filter_map(|broker| {
-            let facts = self.facts.brokers.get(&broker.id.0);
+        let reasons_by_broker = checked_brokers.filter_map(|(id, facts)| {
             let reason = match facts.map_or(Some(&Reason::NotAsked), why_missing)? {
                 Reason::NotAsked => &not_asked,
                 other => other,
             };
-            Some((broker.id.0, reason.clone()))
+            Some((id, reason.clone()))
         });
         group_by_reason(reasons_by_broker, AffectedNodes::Brokers)
     }

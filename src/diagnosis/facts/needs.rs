@@ -2,17 +2,17 @@
 
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::SickBrokerAction;
+use kraftd_core::image::Image;
+use kraftd_core::types::SecurityProtocol;
 use kraftd_core::types::format::count;
 
+use super::broker::BrokerFacts;
 use super::broker_view::BrokerView;
-use super::layout::TRANSACTIONS_TOPIC;
-use super::meter::{
-    coordinators, disks, entrance, file, in_force, replication, responses, transactions,
-};
+use super::layout::{CONSUMER_OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use super::meter::BROKERS_FOR_COMPARISON_MIN;
 use super::missing::{
     AffectedNodes, MissingReasons, missing_everywhere, missing_if, missing_metadata_log,
 };
-use super::source::SourceKind;
 use super::subject::Subject;
 use super::voter::VoterFacts;
 
@@ -63,24 +63,49 @@ needs! {
         OwnViews "voter connections and refused clients" missing_local_statuses;
         Storage "the controllers' storage" |subject|
             subject.missing_at_voters(VoterFacts::why_storage_unknown);
-        VoterSettings "static controller configs" missing_voter_configs;
+        VoterSettings "static controller configs" |subject|
+            subject.missing_at_voters(VoterFacts::why_settings_unknown);
     }
     requires_quorum_leader = false {
-        Disks "disks" disks::missing_disks;
-        LogEnds "replica progress" replication::missing_log_ends;
-        Delays "slow brokers" replication::missing_delays;
-        Responses "response times" responses::missing_response_times;
+        Disks "disks" |subject| subject.missing_at_brokers(|broker| broker.disks.gap());
+        LogEnds "replica progress" missing_log_ends;
+        Delays "slow brokers" missing_delays;
+        Responses "response times" |subject|
+            subject.missing_at_brokers(|broker| broker.slow_response.gap());
         Samples "sick brokers" missing_samples;
-        Settings "static broker configs" file::missing_broker_configs;
-        InForce "effective configs" in_force::missing_effective_configs;
-        Entrance "the client listener" entrance::missing_new_connections;
-        Certificates "the brokers' certificates" entrance::missing_certificates;
-        Coordinators "group coordinators" coordinators::missing_coordinators;
-        Transactions "open transactions" transactions::missing_transactions;
+        Settings "static broker configs" |subject|
+            subject.missing_at_brokers(|broker| broker.settings.gap());
+        InForce "effective configs" missing_effective_configs;
+        Entrance "the client listener" missing_new_connections;
+        Certificates "the brokers' certificates" |subject|
+            subject.missing_at_brokers(|broker| broker.certificate.gap());
+        Coordinators "group coordinators" |subject|
+            subject.missing_at_brokers(|broker| broker.stalled_coordinators.gap());
+        Transactions "open transactions" missing_transactions;
     }
 }
 
 impl Need {
+    /// Whether the cluster has anything that these facts describe. If not, they cannot be missing.
+    fn applies_to(self, image: &Image) -> bool {
+        let has_partitions = image.partition_count() > 0;
+        match self {
+            Self::Disks | Self::Transactions => has_partitions,
+            // These facts are about followers, which need a second broker.
+            Self::LogEnds | Self::Delays | Self::Responses | Self::Samples => {
+                has_partitions && image.brokers().len() > 1
+            }
+            Self::Certificates => {
+                let tls_protocols = [SecurityProtocol::Ssl.id(), SecurityProtocol::SaslSsl.id()];
+                let brokers = image.brokers().values();
+                let mut endpoints = brokers.flat_map(|broker| &broker.endpoints);
+                endpoints.any(|endpoint| tls_protocols.contains(&endpoint.security_protocol))
+            }
+            Self::Coordinators => image.topic_by_name(CONSUMER_OFFSETS_TOPIC).is_some(),
+            _ => true,
+        }
+    }
+
     /// Whether collecting these facts requires access to the controllers or to their metadata log.
     pub(crate) const fn requires_controller_access(self) -> bool {
         self.requires_quorum_leader() || matches!(self, Self::Log | Self::History | Self::InForce)
@@ -112,8 +137,7 @@ impl Gap {
     pub(crate) fn can_be_obtained(&self, subject: &Subject<'_>) -> bool {
         let is_unsupported =
             self.need.requires_quorum_leader() && self.reason == Reason::Unsupported;
-        let lacks_brokers =
-            self.need == Need::Delays && !replication::can_compare_followers(subject);
+        let lacks_brokers = self.need == Need::Delays && !can_compare_followers(subject);
         let are_transactions_unused = self.need == Need::Transactions
             && subject.image().topic_by_name(TRANSACTIONS_TOPIC).is_none();
         !is_unsupported && !lacks_brokers && !are_transactions_unused
@@ -165,16 +189,68 @@ fn missing_local_statuses(subject: &Subject<'_>) -> MissingReasons {
     subject.missing_at_voters(|view| view.local_status.is_none().then_some(Reason::Unsupported))
 }
 
-fn missing_voter_configs(subject: &Subject<'_>) -> MissingReasons {
-    subject.missing_at_voters(VoterFacts::why_settings_unknown)
+fn missing_log_ends(subject: &Subject<'_>) -> MissingReasons {
+    subject.missing_at_brokers(|broker| broker.replication.gap())
+}
+
+/// Whether the cluster has enough brokers to show that one follower is slower than another.
+fn can_compare_followers(subject: &Subject<'_>) -> bool {
+    subject.image().brokers().len() >= BROKERS_FOR_COMPARISON_MIN
+}
+
+fn missing_delays(subject: &Subject<'_>) -> MissingReasons {
+    if can_compare_followers(subject) {
+        return missing_log_ends(subject);
+    }
+    let reason_text = format!("a comparison needs {BROKERS_FOR_COMPARISON_MIN} brokers");
+    missing_if(true, &reason_text)
+}
+
+fn missing_effective_configs(subject: &Subject<'_>) -> MissingReasons {
+    let missing_log = missing_metadata_log(subject);
+    if !missing_log.is_empty() || subject.image().partition_count() == 0 {
+        return missing_log;
+    }
+    subject.missing_at_brokers(|broker| broker.config_differences.gap())
+}
+
+/// Returns [`Reason::NotAsked`] if no new connection to the broker was attempted. Returns `None`
+/// after any attempt, because a failed attempt is a test result too.
+fn reason_if_not_attempted(broker: &BrokerFacts) -> Option<&Reason> {
+    let reason = broker.new_connection.gap()?;
+    (*reason == Reason::NotAsked).then_some(reason)
+}
+
+fn missing_new_connections(subject: &Subject<'_>) -> MissingReasons {
+    let mut brokers = subject.image().brokers().values();
+    if brokers.any(|broker| broker.endpoints.len() > 1) {
+        return subject.missing_at_brokers(reason_if_not_attempted);
+    }
+
+    // If each broker has only one listener, every response has come through the listener that
+    // clients use. So a response to the query of the log directories, even a denial, shows that a
+    // client can connect.
+    subject.missing_at_brokers(|broker| {
+        reason_if_not_attempted(broker)?;
+        let reason = broker.disks.gap()?;
+        (!matches!(reason, Reason::Denied(_))).then_some(reason)
+    })
+}
+
+fn missing_transactions(subject: &Subject<'_>) -> MissingReasons {
+    let mut missing = subject.missing_at_brokers(|broker| broker.hanging_transactions.gap());
+    for (reason, _) in &mut missing {
+        if *reason == Reason::NotAsked {
+            let explanation = "only `kraftd observe` or a controller watches for long enough";
+            *reason = Reason::Other(explanation.to_owned());
+        }
+    }
+    missing
 }
 
 /// Why the samples of the followers' replication, from which sick brokers are detected, are
 /// missing.
 fn missing_samples(subject: &Subject<'_>) -> MissingReasons {
-    if !subject.has_followers() {
-        return Vec::new();
-    }
     if subject.safeguard_policy().sick_action() == SickBrokerAction::Off {
         return missing_everywhere(Some(Reason::TurnedOff));
     }
@@ -210,8 +286,12 @@ impl Subject<'_> {
             if self.quorum().leader.is_none() {
                 return missing_if(true, "no report from the quorum leader");
             }
-        } else if matches!(self.facts.source.kind, SourceKind::Nothing) {
+        } else if !self.facts.source.has_metadata() {
             return missing_if(true, "no metadata");
+        }
+
+        if !need.applies_to(self.image()) {
+            return Vec::new();
         }
 
         let find_missing = need.missing_finder();

@@ -16,11 +16,9 @@ use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{GroupProbe, Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::fact::Fact;
-use crate::facts::missing::MissingReasons;
+use crate::facts::layout::CONSUMER_OFFSETS_TOPIC;
 use crate::facts::readings::Stall;
-use crate::facts::subject::Subject;
 
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const QUERY_INTERVAL_MS: u64 = 30_000;
 /// The interval between queries while a broker returns NOT_COORDINATOR.
 const NOT_COORDINATOR_INTERVAL_MS: u64 = 2_000;
@@ -137,7 +135,7 @@ impl CoordinatorGauge {
 
 impl Gauge for CoordinatorGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
-        let topic = context.image.topic_by_name(OFFSETS_TOPIC)?;
+        let topic = context.image.topic_by_name(CONSUMER_OFFSETS_TOPIC)?;
         (context.reads_offsets() && topic.partition_count() <= PARTITIONS_MAX)
             .then_some(self.next_query_at)
     }
@@ -146,7 +144,7 @@ impl Gauge for CoordinatorGauge {
         self.next_query_at = context.now.plus_ms(NOT_COORDINATOR_INTERVAL_MS);
         let partitions = context
             .image
-            .topic_by_name(OFFSETS_TOPIC)?
+            .topic_by_name(CONSUMER_OFFSETS_TOPIC)?
             .found_partitions();
         let led_partitions =
             partitions.filter(|partition| partition.state.leader() == context.broker);
@@ -215,13 +213,6 @@ impl Gauge for CoordinatorGauge {
         } else {
             MeasuringWait::No
         }
-    }
-}
-
-pub(in crate::facts) fn missing_coordinators(subject: &Subject<'_>) -> MissingReasons {
-    match subject.image().topic_by_name(OFFSETS_TOPIC) {
-        Some(_) => subject.missing_at_brokers(|broker| broker.stalled_coordinators.gap()),
-        None => Vec::new(),
     }
 }
 

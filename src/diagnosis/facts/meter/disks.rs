@@ -14,9 +14,7 @@ use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
 use super::trend::UsageTrend;
 use crate::facts::broker::BrokerFacts;
-use crate::facts::missing::MissingReasons;
 use crate::facts::readings::{Disk, Spare, TopicSize};
-use crate::facts::subject::Subject;
 
 /// A volume below the warning level is still urgent if its long-term growth fills it within this
 /// time.
@@ -614,12 +612,5 @@ impl Gauge for DiskGauge {
         } else {
             MeasuringWait::No
         }
-    }
-}
-
-pub(in crate::facts) fn missing_disks(subject: &Subject<'_>) -> MissingReasons {
-    match subject.image().partition_count() {
-        0 => Vec::new(),
-        _ => subject.missing_at_brokers(|broker| broker.disks.gap()),
     }
 }

@@ -4,13 +4,11 @@
 
 use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_common::reason::{CallStep, Reason};
-use kraftd_core::types::{Instant, SecurityProtocol};
+use kraftd_core::types::Instant;
 
 use super::gauge::{Gauge, GaugeContext};
 use super::job::{Outcome, Task};
 use crate::facts::broker::BrokerFacts;
-use crate::facts::missing::MissingReasons;
-use crate::facts::subject::Subject;
 
 /// The interval between two test connections. It is long because each connection costs the broker a
 /// handshake and an authentication, and the broker logs each failed one.
@@ -95,43 +93,5 @@ impl Gauge for NewConnectionGauge {
         if self.has_failed {
             self.next_query_at = self.next_query_at.min(time);
         }
-    }
-}
-
-/// Returns [`Reason::NotAsked`] if no new connection to the broker was attempted. Returns `None`
-/// after any attempt, because a failed attempt is a test result too.
-fn reason_if_not_attempted(broker: &BrokerFacts) -> Option<&Reason> {
-    broker
-        .new_connection
-        .gap()
-        .filter(|reason| **reason == Reason::NotAsked)
-}
-
-pub(in crate::facts) fn missing_new_connections(subject: &Subject<'_>) -> MissingReasons {
-    let mut brokers = subject.image().brokers().values();
-    if brokers.any(|broker| broker.endpoints.len() > 1) {
-        return subject.missing_at_brokers(reason_if_not_attempted);
-    }
-
-    // If each broker has only one listener, every response has come through the listener that
-    // clients use. So a response to the query of the log directories, even a denial, shows that a
-    // client can connect.
-    subject.missing_at_brokers(|broker| {
-        reason_if_not_attempted(broker)?;
-        broker
-            .disks
-            .gap()
-            .filter(|reason| !matches!(reason, Reason::Denied(_)))
-    })
-}
-
-pub(in crate::facts) fn missing_certificates(subject: &Subject<'_>) -> MissingReasons {
-    let tls_protocols = [SecurityProtocol::Ssl.id(), SecurityProtocol::SaslSsl.id()];
-    let brokers = subject.image().brokers().values();
-    let mut endpoints = brokers.flat_map(|broker| &broker.endpoints);
-    if endpoints.any(|endpoint| tls_protocols.contains(&endpoint.security_protocol)) {
-        subject.missing_at_brokers(|broker| broker.certificate.gap())
-    } else {
-        Vec::new()
     }
 }

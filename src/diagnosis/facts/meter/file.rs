@@ -10,10 +10,8 @@ use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::fact::Fact;
-use crate::facts::missing::MissingReasons;
 use crate::facts::readings::Settings;
 use crate::facts::settings::{self, AUTHORIZER, controller_address_config};
-use crate::facts::subject::Subject;
 
 /// The time that a broker gets to apply a config change, or to exit after it was fenced.
 const SETTLE_DELAY_MS: u64 = 2_000;
@@ -173,9 +171,4 @@ impl Gauge for BrokerConfigGauge {
             MeasuringWait::No
         }
     }
-}
-
-/// Why the configs of some brokers are unknown.
-pub(in crate::facts) fn missing_broker_configs(subject: &Subject<'_>) -> MissingReasons {
-    subject.missing_at_brokers(|broker| broker.settings.gap())
 }

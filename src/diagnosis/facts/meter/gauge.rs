@@ -1,9 +1,8 @@
 //! Defines a *gauge*: an object that measures one kind of fact at one broker, such as its disk
 //! usage or its response time.
 //!
-//! A gauge implements two traits. [`Gauge`] schedules its queries and processes their results.
-//! [`ReportedFact`] passes the fact from the quorum leader to other processes. The gauge's file
-//! also has a function that tells `needs.rs` why the fact is missing.
+//! A [`Gauge`] schedules its queries and processes their results. Its fact also needs a row in
+//! `facts/needs.rs`, which tells the user where and why the fact is missing.
 
 use std::collections::BTreeSet;
 

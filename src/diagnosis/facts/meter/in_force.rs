@@ -21,7 +21,6 @@ use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
 use crate::facts::broker::{BrokerFacts, ConfigDifference};
 use crate::facts::fact::Fact;
-use crate::facts::missing::{MissingReasons, missing_metadata_log};
 use crate::facts::subject::Subject;
 
 /// The time that a broker gets to apply a config change. The broker's metadata shows a change
@@ -540,12 +539,4 @@ impl Gauge for EffectiveConfigGauge {
     fn min_query_spacing_ms(&self) -> u64 {
         QUERY_SPACING_MS
     }
-}
-
-pub(in crate::facts) fn missing_effective_configs(subject: &Subject<'_>) -> MissingReasons {
-    let log_missing_reasons = missing_metadata_log(subject);
-    if !log_missing_reasons.is_empty() || subject.image().partition_count() == 0 {
-        return log_missing_reasons;
-    }
-    subject.missing_at_brokers(|broker| broker.config_differences.gap())
 }

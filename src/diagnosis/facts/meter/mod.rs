@@ -7,18 +7,18 @@
 //! broker. Each type of gauge has its own file, and is listed in the `gauges!` call below.
 
 mod catch_up;
-pub(super) mod coordinators;
+mod coordinators;
 pub(crate) mod defaults;
 pub(crate) mod disks;
-pub(super) mod entrance;
-pub(super) mod file;
+mod entrance;
+mod file;
 mod gauge;
 pub mod in_force;
 pub mod job;
 mod lateness;
-pub(super) mod replication;
-pub(super) mod responses;
-pub(super) mod transactions;
+mod replication;
+mod responses;
+mod transactions;
 mod trend;
 mod visits;
 
@@ -30,7 +30,7 @@ use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 
 pub(crate) use self::catch_up::FOLLOWER_STUCK_AFTER_MS;
-pub(crate) use self::coordinators::{OFFSETS_TOPIC, PROBE_GROUP_PREFIX};
+pub(crate) use self::coordinators::PROBE_GROUP_PREFIX;
 pub use self::disks::Urgency;
 use self::gauge::{Gauge, GaugeContext, HighestConfigs};
 pub use self::gauge::{MeasuringWait, MeterInput};
@@ -38,6 +38,7 @@ use self::job::{Job, MeterOptions, Outcome, Pace};
 use self::replication::ReplicationGauge;
 pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
+pub(super) use self::visits::BROKERS_FOR_COMPARISON_MIN;
 use super::broker::{BrokerFacts, Brokers};
 use super::settings::TRANSACTION_MAX_TIMEOUT;
 

@@ -11,12 +11,10 @@ use super::catch_up::CatchUpTracker;
 use super::gauge::{GaugeContext, MeasuringWait, MeterInput};
 use super::job::{Job, Outcome, Pace, Task};
 use super::lateness::LatenessTracker;
-use super::visits::{BROKERS_FOR_COMPARISON_MIN, LeaderSampler};
+use super::visits::LeaderSampler;
 use crate::facts::broker::{BrokerFacts, Replication};
 use crate::facts::fact::Fact;
-use crate::facts::missing::{MissingReasons, missing_if};
 use crate::facts::readings::{Progress, Slowness};
-use crate::facts::subject::Subject;
 
 /// A JVM is slow after its start, so a broker is not reported as slow for this long after it has
 /// registered or changed its phase.
@@ -162,29 +160,5 @@ impl ReplicationGauge {
             .get(&context.broker)
             .and_then(|state| state.failure.clone());
         facts.replication = Fact::new(replication, failure.or(denial));
-    }
-}
-
-pub(in crate::facts) fn missing_log_ends(subject: &Subject<'_>) -> MissingReasons {
-    if subject.has_followers() {
-        subject.missing_at_brokers(|broker| broker.replication.gap())
-    } else {
-        Vec::new()
-    }
-}
-
-/// Whether the cluster has enough brokers to show that one follower is slower than another.
-pub(in crate::facts) fn can_compare_followers(subject: &Subject<'_>) -> bool {
-    subject.image().brokers().len() >= BROKERS_FOR_COMPARISON_MIN
-}
-
-pub(in crate::facts) fn missing_delays(subject: &Subject<'_>) -> MissingReasons {
-    if subject.has_followers() && !can_compare_followers(subject) {
-        missing_if(
-            true,
-            &format!("a comparison needs {BROKERS_FOR_COMPARISON_MIN} brokers"),
-        )
-    } else {
-        missing_log_ends(subject)
     }
 }

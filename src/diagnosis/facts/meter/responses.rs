@@ -11,8 +11,6 @@ use super::job::{Outcome, Pace, TICK_MS, Task};
 use super::replication::WARM_UP_MS;
 use crate::facts::broker::{BrokerFacts, Brokers, SlowResponse};
 use crate::facts::fact::Fact;
-use crate::facts::missing::MissingReasons;
-use crate::facts::subject::Subject;
 
 /// A response is slow if it takes at least this long, and at least `SLOWER_THAN_PEERS_FACTOR` times
 /// the median of the other brokers.
@@ -187,13 +185,5 @@ impl Gauge for ResponseTimeGauge {
         } else {
             MeasuringWait::No
         }
-    }
-}
-
-pub(in crate::facts) fn missing_response_times(subject: &Subject<'_>) -> MissingReasons {
-    if subject.has_followers() {
-        subject.missing_at_brokers(|broker| broker.slow_response.gap())
-    } else {
-        Vec::new()
     }
 }

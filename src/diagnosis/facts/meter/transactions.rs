@@ -14,9 +14,7 @@ use super::gauge::{Gauge, GaugeContext};
 use super::job::{Outcome, Pace, PartitionProbe, TICK_MS, Task, TransactionOffsets};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::fact::Fact;
-use crate::facts::missing::MissingReasons;
 use crate::facts::readings::Stall;
-use crate::facts::subject::Subject;
 
 /// A transaction counts as hanging only this long after its timeout. The coordinator needs that
 /// time: it looks for expired transactions every 10 s, and then writes their abort markers.
@@ -249,19 +247,4 @@ impl Gauge for TransactionGauge {
     fn min_query_spacing_ms(&self) -> u64 {
         TICK_MS
     }
-}
-
-pub(in crate::facts) fn missing_transactions(subject: &Subject<'_>) -> MissingReasons {
-    if subject.image().partition_count() == 0 {
-        return Vec::new();
-    }
-
-    let mut missing = subject.missing_at_brokers(|broker| broker.hanging_transactions.gap());
-    for (reason, _) in &mut missing {
-        if *reason == Reason::NotAsked {
-            let explanation = "only `kraftd observe` or a controller watches for long enough";
-            *reason = Reason::Other(explanation.to_owned());
-        }
-    }
-    missing
 }
