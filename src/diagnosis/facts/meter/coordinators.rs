@@ -111,19 +111,11 @@ impl CoordinatorGauge {
         // Count the error's duration from zero again if the error code or the leader epoch has
         // changed.
         let mut stall = probe.partition;
-        let previous_error = self
-            .errors
-            .value()
-            .and_then(|errors| errors.get(&stall.index));
-        let since = match previous_error {
-            Some(previous_error)
-                if previous_error.code == code
-                    && previous_error.stall.leader_epoch == stall.leader_epoch =>
-            {
-                previous_error.first_seen_at
-            }
-            _ => now,
-        };
+        let errors = self.errors.value();
+        let previous_error = errors.and_then(|errors| errors.get(&stall.index));
+        let same_error = previous_error
+            .filter(|error| error.code == code && error.stall.leader_epoch == stall.leader_epoch);
+        let since = same_error.map_or(now, |error| error.first_seen_at);
         stall.ms = now.since(since).cast_signed();
         Some(CoordinatorError {
             stall,

@@ -82,17 +82,11 @@ impl Urgency for Disk {
     }
 
     fn is_notable(&self, warn_percent: i64) -> bool {
-        self.is_urgent(warn_percent)
-            || self
-                .full_ms(self.rate)
-                .is_some_and(|ms| ms < BURST_FULL_WITHIN_MS)
+        self.is_urgent(warn_percent) || fills_within(self, self.rate, BURST_FULL_WITHIN_MS)
     }
 
     fn is_urgent(&self, warn_percent: i64) -> bool {
-        self.percent() >= warn_percent
-            || self
-                .full_ms(self.lasting_rate)
-                .is_some_and(|ms| ms < FULL_SOON_MS)
+        self.percent() >= warn_percent || fills_within(self, self.lasting_rate, FULL_SOON_MS)
     }
 }
 
@@ -240,21 +234,15 @@ impl DirectorySizes {
         let all_bytes = topics.iter().chain(&copies).map(|topic| topic.bytes);
         let kafka_bytes = all_bytes.fold(0, i64::saturating_add);
         let used_bytes = directory.total - directory.free;
+        let old_kafka_bytes = old.map(|old| old.kafka_data.bytes);
+        let old_used_bytes = old.map(|old| old.used_space.bytes);
         let topics = largest_topics(topics, KEPT_TOPICS_MAX);
         Self {
             shown_topics: topics_to_show(topics.clone()),
             topics,
             future_replicas: largest_topics(copies, KEPT_TOPICS_MAX),
-            used_space: GrowingSize::from_samples(
-                old.map(|old| old.used_space.bytes),
-                used_bytes,
-                span_ms,
-            ),
-            kafka_data: GrowingSize::from_samples(
-                old.map(|old| old.kafka_data.bytes),
-                kafka_bytes,
-                span_ms,
-            ),
+            used_space: GrowingSize::from_samples(old_used_bytes, used_bytes, span_ms),
+            kafka_data: GrowingSize::from_samples(old_kafka_bytes, kafka_bytes, span_ms),
         }
     }
 }
@@ -359,13 +347,11 @@ impl WatchedDirectory {
         // the danger.
         let disk = self.disk(0);
         let mean_rate = self.trend.mean_rate(confirm_ms);
-        let is_still_imminent = self.imminent_rate > 0
-            && disk
-                .full_ms(mean_rate)
-                .is_some_and(|ms| ms < STILL_IMMINENTLY_FULL_MS);
+        let is_still_imminent =
+            self.imminent_rate > 0 && fills_within(&disk, mean_rate, STILL_IMMINENTLY_FULL_MS);
 
         self.imminent_rate = match self.steady_rate {
-            Some(rate) if fills_within_minutes(&disk, rate) => rate,
+            Some(rate) if fills_within(&disk, rate, IMMINENTLY_FULL_MS) => rate,
             _ if is_still_imminent => mean_rate,
             _ => 0,
         };
@@ -376,13 +362,14 @@ impl WatchedDirectory {
     fn awaits_confirmation(&self, warn_percent: i64) -> bool {
         let disk = self.disk(0);
         self.steady_rate.is_none()
-            && fills_within_minutes(&disk, disk.rate)
+            && fills_within(&disk, disk.rate, IMMINENTLY_FULL_MS)
             && !disk.is_urgent(warn_percent)
     }
 }
 
-fn fills_within_minutes(disk: &Disk, rate: i64) -> bool {
-    disk.full_ms(rate).is_some_and(|ms| ms < IMMINENTLY_FULL_MS)
+/// Whether growth of `rate` bytes per second fills the volume in less than `limit_ms`.
+fn fills_within(disk: &Disk, rate: i64, limit_ms: u64) -> bool {
+    disk.full_ms(rate).is_some_and(|ms| ms < limit_ms)
 }
 
 /// Measures the disk usage of one broker's log directories.
@@ -421,11 +408,8 @@ impl DiskGauge {
         with_sizes: bool,
         context: &GaugeContext<'_>,
     ) {
-        let GaugeContext {
-            query_interval_ms: period_ms,
-            now,
-            ..
-        } = *context;
+        let period_ms = context.query_interval_ms;
+        let now = context.now;
         let confirm_ms = match context.options.pace {
             Pace::Steady => GROWTH_CONFIRMATION_MS,
             Pace::Quick => QUICK_GROWTH_CONFIRMATION_MS,
@@ -485,10 +469,7 @@ impl DiskGauge {
         });
         let volumes = self.volumes(0, now).unwrap_or_default().into_iter();
         self.nearly_full_volumes.extend(volumes.filter(|disk| {
-            disk.percent() >= FULL_PERCENT
-                || disk
-                    .full_ms(disk.rate)
-                    .is_some_and(|ms| ms < ABOUT_TO_FILL_MS)
+            disk.percent() >= FULL_PERCENT || fills_within(disk, disk.rate, ABOUT_TO_FILL_MS)
         }));
     }
 

@@ -65,11 +65,8 @@ impl Gauge for BrokerConfigGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         // A change of a dynamic config makes the last response outdated.
         let current_configs = context.dynamic_configs();
-        if self
-            .last_dynamic_configs
-            .as_ref()
-            .is_some_and(|last| *last != current_configs)
-        {
+        let last_configs = self.last_dynamic_configs.as_ref();
+        if last_configs.is_some_and(|last| *last != current_configs) {
             self.interval_ms = Some(SETTLE_DELAY_MS);
             self.next_query_at = self.next_query_at.min(context.now.plus_ms(SETTLE_DELAY_MS));
         }
@@ -140,16 +137,11 @@ impl Gauge for BrokerConfigGauge {
     }
 
     fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>) {
-        let settings = std::mem::take(&mut self.settings);
-        *self = Self {
-            settings: if is_same_process {
-                settings
-            } else {
-                Fact::default()
-            },
-            next_query_at: context.now.plus_ms(SETTLE_DELAY_MS),
-            ..Self::default()
-        };
+        let old = std::mem::take(self);
+        if is_same_process {
+            self.settings = old.settings;
+        }
+        self.next_query_at = context.now.plus_ms(SETTLE_DELAY_MS);
     }
 
     fn retry_by(&mut self, time: Instant) {

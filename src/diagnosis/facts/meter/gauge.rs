@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_common::reason::{Reason, Right};
 use kraftd_core::image::{BrokerPhase, ConfigMap, ConfigResource, Image};
 use kraftd_core::types::{Instant, NodeId, Offset, Uuid};
 
@@ -64,6 +65,11 @@ impl GaugeContext<'_> {
         let defaults = self.image.config(&ConfigResource::all_brokers());
         let broker_configs = self.image.node_config(NodeId(self.broker));
         [defaults.cloned(), broker_configs.cloned()]
+    }
+
+    /// The reason why facts about some topics are missing, if the principal may not describe them.
+    pub(super) fn hidden_topics_gap(&self) -> Option<Reason> {
+        (!self.hidden_topics.is_empty()).then_some(Reason::Denied(Right::DescribeTopics))
     }
 
     pub(super) fn reads_offsets(&self) -> bool {

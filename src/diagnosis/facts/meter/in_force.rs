@@ -291,7 +291,7 @@ impl EffectiveConfigGauge {
     fn record_differences(
         &mut self,
         name: &str,
-        mut differences: Vec<ConfigDifference>,
+        differences: Vec<ConfigDifference>,
         offset: i64,
         context: &GaugeContext<'_>,
     ) {
@@ -306,6 +306,7 @@ impl EffectiveConfigGauge {
             previous_suspect.differences.len() == differences.len()
                 && pairs.all(|(old, new)| old.is_same(new))
         });
+        // Unchanged differences are kept, with the metadata offset at which they were first seen.
         let Some(mut suspect) = unchanged_suspect else {
             // The differences are new or have changed. Discard the cached defaults, because a
             // default depends on the level at which the effective value is set.
@@ -321,13 +322,6 @@ impl EffectiveConfigGauge {
             self.differences_by_topic.insert(name.to_owned(), suspect);
             return;
         };
-
-        // Keep the metadata offset of the query that first showed these differences. The stored
-        // differences all have that same offset, so take it from the first one.
-        for difference in &mut differences {
-            difference.first_seen_offset = suspect.differences[0].first_seen_offset;
-        }
-        suspect.differences = differences;
 
         // A second query confirms the differences only if the broker has had time to apply the
         // config. The regular scan of all topics can query this topic earlier than that.
@@ -396,8 +390,8 @@ impl EffectiveConfigGauge {
             Some(failure.clone())
         } else if self.has_denied_topic {
             Some(Reason::Denied(Right::DescribeTopicConfigs))
-        } else if !context.hidden_topics.is_empty() {
-            Some(Reason::Denied(Right::DescribeTopics))
+        } else if let Some(denial) = context.hidden_topics_gap() {
+            Some(denial)
         } else if !self.has_scanned_all_topics {
             Some(other_reason("not all topics have been compared yet"))
         } else if self.has_unconfirmed_difference() {
@@ -427,20 +421,15 @@ impl Gauge for EffectiveConfigGauge {
 
         // Rechecking a confirmed difference is not urgent. The difference can last for days, and
         // its queries must not delay the queries of other brokers.
-        let mut unconfirmed_suspects = self
-            .differences_by_topic
-            .values()
-            .filter(|suspect| !suspect.is_confirmed);
+        let suspects = self.differences_by_topic.values();
+        let mut unconfirmed_suspects = suspects.clone().filter(|suspect| !suspect.is_confirmed);
         let is_urgent = self.next_broker_query_at <= context.now
             || self.lacks_broker_defaults()
             || unconfirmed_suspects.any(|suspect| suspect.next_check_at <= context.now);
         let due_at = if is_urgent {
             Instant(0)
         } else {
-            let recheck_times = self
-                .differences_by_topic
-                .values()
-                .map(|suspect| suspect.next_check_at);
+            let recheck_times = suspects.map(|suspect| suspect.next_check_at);
             recheck_times.fold(self.next_scan_at.plus_ms(1), Instant::min)
         };
         (Self::is_enabled(context) && self.backoff_until <= context.now).then_some(due_at)

@@ -126,6 +126,17 @@ pub struct TransactionOffsets {
     pub log_start_offsets: QueriedOffsets,
 }
 
+impl TransactionOffsets {
+    /// The three results, in the order of the fields.
+    pub(super) const fn queries(&self) -> [&QueriedOffsets; 3] {
+        [
+            &self.high_watermarks,
+            &self.last_stable_offsets,
+            &self.log_start_offsets,
+        ]
+    }
+}
+
 /// A partition whose offsets a task reads, both from the job's broker and from the brokers in
 /// `peers`.
 #[derive(Clone, Debug)]

@@ -40,6 +40,7 @@ pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
 pub(super) use self::visits::BROKERS_FOR_COMPARISON_MIN;
 use super::broker::{BrokerFacts, Brokers};
+use super::fact::Fact;
 use super::settings::TRANSACTION_MAX_TIMEOUT;
 
 /// The most jobs that run at once, which limits the number of sockets.
@@ -110,22 +111,16 @@ impl SharedState {
         broker: i32,
         phase: BrokerPhase,
     ) -> GaugeContext<'a> {
-        let MeterInput {
-            image,
-            metadata_offset: offset,
-            warn_percent,
-            now,
-        } = input;
-
+        let broker_count = input.image.brokers().len();
         GaugeContext {
-            image,
-            metadata_offset: offset,
-            warn_percent,
-            now,
+            image: input.image,
+            metadata_offset: input.metadata_offset,
+            warn_percent: input.warn_percent,
+            now: input.now,
             options: &self.options,
             broker,
             phase,
-            query_interval_ms: self.options.pace.query_interval_ms(image.brokers().len()),
+            query_interval_ms: self.options.pace.query_interval_ms(broker_count),
             hidden_topics: &self.hidden_topics,
             are_offsets_suspended: self.denial_count >= DENIALS_BEFORE_BACKOFF,
             highest_configs: self.highest_configs,
@@ -408,10 +403,8 @@ impl Meter {
 
     /// Computes the facts about each broker from all query results so far.
     pub fn facts(&self, input: MeterInput<'_>) -> Brokers {
-        let mut replication_results = self
-            .shared_state
-            .replication
-            .results(input.image, input.now);
+        let replication_gauge = &self.shared_state.replication;
+        let mut replications = replication_gauge.results(input.image, input.now);
         let mut brokers = Brokers::new();
         let mut slowest_response_ms = BTreeMap::new();
 
@@ -426,11 +419,10 @@ impl Meter {
             for gauge in metered_broker.gauges.all() {
                 gauge.add_to_facts(&mut facts, &context);
             }
-            self.shared_state.replication.add_to_facts(
-                &mut facts,
-                &mut replication_results,
-                &context,
-            );
+            if context.reads_offsets() {
+                let replication = replications.remove(&broker).unwrap_or_default();
+                facts.replication = Fact::new(replication, replication_gauge.gap(&context));
+            }
             brokers.insert(broker, facts);
 
             if let Some(response_ms) = metered_broker

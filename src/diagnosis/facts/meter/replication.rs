@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
 use kraftd_core::types::{Instant, Uuid};
 
@@ -12,9 +12,7 @@ use super::gauge::{GaugeContext, MeasuringWait, MeterInput};
 use super::job::{Job, Outcome, Pace, Task};
 use super::lateness::LatenessTracker;
 use super::visits::LeaderSampler;
-use crate::facts::broker::{BrokerFacts, Replication};
-use crate::facts::fact::Fact;
-use crate::facts::readings::{Progress, Slowness};
+use crate::facts::broker::Replication;
 
 /// A JVM is slow after its start, so a broker is not reported as slow for this long after it has
 /// registered or changed its phase.
@@ -37,12 +35,6 @@ pub(super) struct ReplicationGauge {
     leader_sampler: LeaderSampler,
     lateness: LatenessTracker,
     catch_up: CatchUpTracker,
-}
-
-/// The slow followers and the progress of the lagging ones, in the whole cluster.
-pub(super) struct ReplicationResults {
-    slow_followers: Vec<Slowness>,
-    progress: Vec<Progress>,
 }
 
 impl ReplicationGauge {
@@ -122,43 +114,24 @@ impl ReplicationGauge {
         }
     }
 
-    pub(super) fn results(&self, image: &Image, now: Instant) -> ReplicationResults {
-        ReplicationResults {
-            slow_followers: self.lateness.slow_followers(image, now),
-            progress: self.catch_up.progress(now),
+    /// The replication of each follower that is slow or lags, by broker id.
+    pub(super) fn results(&self, image: &Image, now: Instant) -> BTreeMap<i32, Replication> {
+        let mut results = BTreeMap::<i32, Replication>::new();
+        for slowness in self.lateness.slow_followers(image, now) {
+            let replication = results.entry(slowness.broker).or_default();
+            replication.slowness = Some(slowness);
         }
+        for progress in self.catch_up.progress(now) {
+            let replication = results.entry(progress.broker).or_default();
+            replication.progress.push(progress);
+        }
+        results
     }
 
-    /// Adds the slowness and the catch-up progress of `context.broker` to its `facts`. Removes that
-    /// broker's progress entries from `results`.
-    pub(super) fn add_to_facts(
-        &self,
-        facts: &mut BrokerFacts,
-        results: &mut ReplicationResults,
-        context: &GaugeContext<'_>,
-    ) {
-        if !context.reads_offsets() {
-            return;
-        }
-
-        let progress = results
-            .progress
-            .extract_if(.., |progress| progress.broker == context.broker);
-        let replication = Replication {
-            progress: progress.collect(),
-            slowness: results
-                .slow_followers
-                .iter()
-                .find(|slow| slow.broker == context.broker)
-                .cloned(),
-        };
-
-        let denial =
-            (!context.hidden_topics.is_empty()).then_some(Reason::Denied(Right::DescribeTopics));
-        let failure = self
-            .query_states
-            .get(&context.broker)
-            .and_then(|state| state.failure.clone());
-        facts.replication = Fact::new(replication, failure.or(denial));
+    /// Why the results may be incomplete for `context.broker`.
+    pub(super) fn gap(&self, context: &GaugeContext<'_>) -> Option<Reason> {
+        let state = self.query_states.get(&context.broker);
+        let failure = state.and_then(|state| state.failure.clone());
+        failure.or_else(|| context.hidden_topics_gap())
     }
 }

@@ -39,6 +39,12 @@ struct OpenTransaction {
     last_seen_at: Instant,
 }
 
+impl OpenTransaction {
+    fn watched_ms(&self) -> u64 {
+        self.last_seen_at.since(self.first_seen_at)
+    }
+}
+
 /// Detects hanging transactions in the partitions that one broker leads.
 #[derive(Default)]
 pub(super) struct TransactionGauge {
@@ -77,12 +83,9 @@ impl TransactionGauge {
         };
 
         for probe in probes {
-            let [high_watermark, last_stable_offset, log_start_offset] = [
-                &offsets.high_watermarks,
-                &offsets.last_stable_offsets,
-                &offsets.log_start_offsets,
-            ]
-            .map(|queried_offsets| queried_offsets.offset_at(probe, context.broker));
+            let [high_watermark, last_stable_offset, log_start_offset] = offsets
+                .queries()
+                .map(|queried_offsets| queried_offsets.offset_at(probe, context.broker));
             let Some((high_watermark, last_stable_offset)) = high_watermark.zip(last_stable_offset)
             else {
                 continue;
@@ -92,15 +95,11 @@ impl TransactionGauge {
             // if that offset has only followed the log start offset, which happens once retention
             // has deleted the transaction's first messages.
             let previous_transaction = self.open_transactions.remove(&probe.key());
-            let since = match previous_transaction {
-                Some(old)
-                    if old.last_stable_offset == last_stable_offset
-                        || log_start_offset >= Some(last_stable_offset) =>
-                {
-                    old.first_seen_at
-                }
-                _ => context.now,
-            };
+            let same_transaction = previous_transaction.filter(|old| {
+                old.last_stable_offset == last_stable_offset
+                    || log_start_offset >= Some(last_stable_offset)
+            });
+            let since = same_transaction.map_or(context.now, |old| old.first_seen_at);
 
             // Track the transaction only while its partition accepts writes. Below min ISR, the
             // coordinator cannot write the marker that ends it.
@@ -174,11 +173,7 @@ impl Gauge for TransactionGauge {
             (8 * self.batch_size.max(1)).min(PARTITIONS_PER_QUERY_MAX)
         };
 
-        let queries = [
-            &offsets.high_watermarks,
-            &offsets.last_stable_offsets,
-            &offsets.log_start_offsets,
-        ];
+        let queries = offsets.queries();
         if let Some(reason) = queries.into_iter().find_map(|query| query.failure.clone()) {
             self.scan_result = Fact::Missing(reason);
             self.next_query_at = context.now.plus_ms(SCAN_INTERVAL_MS_MIN);
@@ -195,7 +190,6 @@ impl Gauge for TransactionGauge {
 
     fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
         if !context.is_active() {
-            facts.hanging_transactions = Fact::Missing(Reason::NotAsked);
             return;
         }
         let Some(timeout_ms) = transaction_timeout_ms(context) else {
@@ -207,8 +201,7 @@ impl Gauge for TransactionGauge {
         };
 
         let overdue_transactions = self.open_transactions.iter().filter(|(_, transaction)| {
-            transaction.last_seen_at.since(transaction.first_seen_at)
-                > timeout_ms.saturating_add(TIMEOUT_MARGIN_MS)
+            transaction.watched_ms() > timeout_ms.saturating_add(TIMEOUT_MARGIN_MS)
         });
         let stalls = overdue_transactions.filter_map(|(key, transaction)| {
             Some(Stall {
@@ -216,10 +209,7 @@ impl Gauge for TransactionGauge {
                 blocked: transaction
                     .high_watermark
                     .saturating_sub(transaction.last_stable_offset),
-                ms: transaction
-                    .last_seen_at
-                    .since(transaction.first_seen_at)
-                    .cast_signed(),
+                ms: transaction.watched_ms().cast_signed(),
                 ..stall_of(context.image.find(*key)?)
             })
         });
@@ -227,9 +217,7 @@ impl Gauge for TransactionGauge {
         let missing_reason = match self.scan_result.gap() {
             Some(Reason::NotAsked) => Some(Reason::Unanswered),
             Some(reason) => Some(reason.clone()),
-            None => {
-                (!context.hidden_topics.is_empty()).then_some(Reason::Denied(Right::DescribeTopics))
-            }
+            None => context.hidden_topics_gap(),
         };
         facts.hanging_transactions = Fact::new(
             stalls.take(REPORTED_TRANSACTIONS_MAX).collect(),

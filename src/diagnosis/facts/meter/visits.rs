@@ -53,12 +53,8 @@ impl SampledLeader {
         hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<PartitionProbe> {
         let mut led_partitions = image.partitions_with_leader_from(NodeId(id), self.scan_position);
-        let mut sampled_partitions = Vec::from_iter(
-            led_partitions
-                .by_ref()
-                .take(batch_size)
-                .map(|(_, partition)| partition),
-        );
+        let batch = led_partitions.by_ref().take(batch_size);
+        let mut sampled_partitions = Vec::from_iter(batch.map(|(_, partition)| partition));
         self.scan_position = led_partitions
             .next()
             .map(|(position, _)| position)
