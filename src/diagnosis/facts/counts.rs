@@ -151,13 +151,8 @@ impl Counts {
                 return PartitionSurvey::of(image, partitions, defaults, scope, limit);
             }
             Scope::Cluster => {
-                return PartitionSurvey::of(
-                    image,
-                    image.partitions_not_fully_in_sync(),
-                    defaults,
-                    scope,
-                    limit,
-                );
+                let partitions = image.partitions_not_fully_in_sync();
+                return PartitionSurvey::of(image, partitions, defaults, scope, limit);
             }
         };
 
@@ -348,17 +343,9 @@ impl Counts {
             // Partitions with equal state are grouped, so that the brokers' loads are updated once
             // per group and not once per partition.
             if partition_groups.len() >= PARTITION_SHAPES_MAX || topics.peek().is_none() {
-                for (
-                    _,
-                    PartitionGroup {
-                        state,
-                        signed_count: times,
-                        ..
-                    },
-                ) in partition_groups.drain(..)
-                {
-                    count_replicas(state, &mut loads, times);
-                    count_leader_and_isr(state, &mut loads, times);
+                for (_, group) in partition_groups.drain(..) {
+                    count_replicas(group.state, &mut loads, group.signed_count);
+                    count_leader_and_isr(group.state, &mut loads, group.signed_count);
                 }
             }
         }
@@ -442,16 +429,11 @@ fn count_replicas(partition: Partition<'_>, loads: &mut LoadsByBroker, weight: i
     let replicas = partition.replicas().iter().zip(partition.directories());
     for (position, (broker, directory)) in replicas.enumerate() {
         let load = loads.entry(*broker).or_default();
-        add_signed(
-            load.replica_count_by_directory
-                .entry(directory.as_u128())
-                .or_default(),
-            weight,
-        );
-        add_signed(
-            &mut load.preferred_leader_count,
-            weight * isize::from(position == 0),
-        );
+        let in_directory = load.replica_count_by_directory.entry(directory.as_u128());
+        add_signed(in_directory.or_default(), weight);
+        if position == 0 {
+            add_signed(&mut load.preferred_leader_count, weight);
+        }
     }
 }
 
@@ -501,13 +483,8 @@ fn count_leader_and_isr(partition: Partition<'_>, loads: &mut LoadsByBroker, wei
         && leader >= 0
         && partition.isr().contains(preferred_leader)
     {
-        add_signed(
-            &mut loads
-                .entry(*preferred_leader)
-                .or_default()
-                .displaced_leader_count,
-            weight,
-        );
+        let load = loads.entry(*preferred_leader).or_default();
+        add_signed(&mut load.displaced_leader_count, weight);
     }
 }
 

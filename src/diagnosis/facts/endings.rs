@@ -28,21 +28,18 @@ pub(crate) struct ComparisonOutcomes {
 impl ComparisonOutcomes {
     pub(crate) fn add(&mut self, comparison: Comparison, time: Timestamp) {
         let topics = self.by_doubt.entry(comparison.doubt()).or_default();
-        let earlier_entry = topics.remove(&comparison.topic_id);
-        let mut times = earlier_entry
-            .map(|(_, group)| group.time_by_partition)
-            .unwrap_or_default();
-        times.insert(comparison.partition, time);
-        topics.insert(
-            comparison.topic_id,
-            (
-                time,
-                ComparisonGroup {
-                    last_comparison: comparison,
-                    time_by_partition: times,
-                },
-            ),
-        );
+        let topic_id = comparison.topic_id;
+        let earlier_times = topics
+            .remove(&topic_id)
+            .map(|(_, group)| group.time_by_partition);
+        let mut time_by_partition = earlier_times.unwrap_or_default();
+        time_by_partition.insert(comparison.partition, time);
+
+        let group = ComparisonGroup {
+            last_comparison: comparison,
+            time_by_partition,
+        };
+        topics.insert(topic_id, (time, group));
     }
 
     /// The outcome of the comparison that preceded the election of this partition at `time`.

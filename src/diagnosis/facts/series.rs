@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::replayer::{Admission, Visitor};
-use kraftd_core::image::{FoundPartition, Image, Partition, TopicRef, configs};
+use kraftd_core::image::{FoundPartition, Image, TopicRef, configs};
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::Record;
 use kraftd_core::records::batch::Batch;
@@ -76,6 +76,13 @@ pub struct Period {
 }
 
 impl Period {
+    const fn at(time: Timestamp) -> Self {
+        Self {
+            from: time,
+            until: time,
+        }
+    }
+
     pub const fn duration_ms(self) -> i64 {
         self.until.0.saturating_sub(self.from.0)
     }
@@ -159,10 +166,7 @@ impl Series {
         }
 
         self.end_offset = end;
-        let period = self.period.get_or_insert(Period {
-            from: time,
-            until: time,
-        });
+        let period = self.period.get_or_insert(Period::at(time));
         period.until = period.until.max(time);
         period.until
     }
@@ -216,10 +220,7 @@ impl Series {
         }
 
         let peaks = Peaks(levels.map(|level| (level, self.end_offset.prev())));
-        let period = Period {
-            from: time,
-            until: time,
-        };
+        let period = Period::at(time);
         self.points.push(SeriesPoint {
             period,
             peaks,
@@ -289,16 +290,9 @@ impl Series {
 
     /// When each broker was down within `period`.
     pub fn outages(&self, period: Period) -> BTreeMap<NodeId, Vec<Period>> {
-        let series_period = self.period.unwrap_or_default();
-        let open_outages = self.down_since.iter().map(|(&id, &from)| {
-            (
-                id,
-                Period {
-                    from,
-                    ..series_period
-                },
-            )
-        });
+        let until = self.period.unwrap_or_default().until;
+        let down_since = self.down_since.iter();
+        let open_outages = down_since.map(|(&id, &from)| (id, Period { from, until }));
 
         let mut outages = BTreeMap::<_, Vec<_>>::new();
         for (id, outage) in self.ended_outages.iter().copied().chain(open_outages) {
@@ -414,40 +408,29 @@ impl SeriesRecorder {
     }
 
     fn count_all(&self, image: &Image) -> TroubleLevels {
-        let partitions = image.partitions_not_fully_in_sync();
-        self.count(partitions.map(|found| (found.topic, found.state)))
+        self.count(image.partitions_not_fully_in_sync())
     }
 
-    fn count<'a>(
-        &self,
-        partitions: impl Iterator<Item = (TopicRef<'a>, Partition<'a>)>,
-    ) -> TroubleLevels {
+    fn count<'a>(&self, partitions: impl Iterator<Item = FoundPartition<'a>>) -> TroubleLevels {
         let mut levels = TroubleLevels::default();
-        for (topic, partition) in partitions.filter(|(_, partition)| !partition.is_fully_in_sync())
-        {
-            let min_isr = self.min_isr_defaults.with_config(topic.config());
+        for partition in partitions.filter(|partition| !partition.state.is_fully_in_sync()) {
+            let min_isr = self.min_isr_defaults.with_config(partition.topic.config());
             for (level, condition) in levels[..BROKERS_DOWN_INDEX].iter_mut().zip(Condition::ALL) {
-                *level += usize::from(condition.applies(partition, min_isr));
+                *level += usize::from(condition.applies(partition.state, min_isr));
             }
         }
         levels
     }
 
     fn count_topics<'a>(&self, topics: impl IntoIterator<Item = TopicRef<'a>>) -> TroubleLevels {
-        let partitions_of =
-            |topic: TopicRef<'a>| topic.partitions().map(move |(_, state)| (topic, state));
-        self.count(topics.into_iter().flat_map(partitions_of))
+        self.count(topics.into_iter().flat_map(TopicRef::found_partitions))
     }
 
     /// Counts the offline, below-min-ISR and under-replicated partitions among the partitions that
     /// `record` changes.
     fn count_affected(&self, image: &Image, record: &Record) -> TroubleLevels {
-        let count_partition = |topic_id, index| {
-            let partition = image.partition(topic_id, PartitionId(index));
-            let topic_and_partition =
-                partition.map(|FoundPartition { topic, state, .. }| (topic, state));
-            self.count(topic_and_partition.into_iter())
-        };
+        let count_partition =
+            |topic_id, index| self.count(image.partition(topic_id, PartitionId(index)).into_iter());
 
         match record {
             Record::Partition(partition) => {

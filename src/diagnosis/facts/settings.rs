@@ -117,17 +117,16 @@ pub fn broker_settings_from(described_configs: &Layers) -> Settings {
         HEARTBEAT_INTERVAL_KEY,
         TRANSACTION_MAX_TIMEOUT,
         OFFSETS_PARTITIONS,
-    ]
-    .into_iter()
-    .chain([
         OFFSETS_REPLICATION_FACTOR_KEY,
         TRANSACTIONS_REPLICATION_FACTOR_KEY,
         SHARE_STATE_REPLICATION_FACTOR_KEY,
-    ])
-    .chain(BROKER_SIZE_LIMIT_KEYS)
-    .chain(INTER_BROKER_LISTENER_KEYS);
+    ];
+    let keys = compared_keys()
+        .chain(broker_keys)
+        .chain(BROKER_SIZE_LIMIT_KEYS)
+        .chain(INTER_BROKER_LISTENER_KEYS);
 
-    let values = compared_keys().chain(broker_keys).filter_map(|key| {
+    let values = keys.filter_map(|key| {
         let effective_layer = described_configs.get(key)?.first();
         Some(Setting {
             key: key.to_owned(),

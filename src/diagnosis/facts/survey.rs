@@ -71,31 +71,21 @@ impl PartitionSurvey {
         let mut survey = Self::default();
         let mut trouble_cache = ShapeCache::default();
 
+        let is_in_scope = |state: Partition<'_>| match scope {
+            Scope::Broker(id) => state.has_replica(id),
+            _ => true,
+        };
         partitions
-            .filter(|partition| !partition.state.is_fully_in_sync())
+            .filter(|partition| !partition.state.is_fully_in_sync() && is_in_scope(partition.state))
             .for_each(|partition| {
                 let min_isr = defaults.with_config(partition.topic.config());
-                let trouble =
-                    trouble_cache.get_or_compute(partition.state, min_isr.topic_override, || {
-                        match scope {
-                            Scope::Broker(id) if !partition.state.has_replica(id) => {
-                                PartitionTrouble::default()
-                            }
-                            _ => PartitionTrouble::of(image, partition.state, min_isr),
-                        }
-                    });
+                let find_trouble = || PartitionTrouble::of(image, partition.state, min_isr);
+                let trouble = trouble_cache.get_or_compute(
+                    partition.state,
+                    min_isr.topic_override,
+                    find_trouble,
+                );
                 survey.add(trouble, partition, limit);
-
-                let lacks_replica = trouble.conditions.iter().any(|condition| {
-                    matches!(
-                        condition,
-                        Condition::UnderReplicated | Condition::Reassigning
-                    )
-                });
-                survey.depends_on_assumed_min_isr |= lacks_replica
-                    && min_isr
-                        .known_value_with_leader(partition.state.leader())
-                        .is_none();
             });
         survey
     }
@@ -111,17 +101,18 @@ impl PartitionSurvey {
         if trouble.is_stuck {
             self.stuck_reassignments.add(limit, partition);
         }
+        self.depends_on_assumed_min_isr |= trouble.depends_on_assumed_min_isr;
     }
 }
 
 /// What is wrong with one partition.
-#[derive(Default)]
 struct PartitionTrouble {
     /// The conditions that apply to the partition, the worst first.
     conditions: SmallVec<Condition, 4>,
     /// The causes of the worst condition.
     causes: SmallVec<Cause, 4>,
     is_stuck: bool,
+    depends_on_assumed_min_isr: bool,
 }
 
 impl PartitionTrouble {
@@ -143,9 +134,13 @@ impl PartitionTrouble {
         let mut needed_replicas = partition.replicas().iter().filter(is_needed);
         let is_down = |id: &i32| !image.may_lead(partition, *id);
 
+        let lacks_replica = conditions.contains(&Condition::UnderReplicated)
+            || conditions.contains(&Condition::Reassigning);
+        let known_min_isr = min_isr.known_value_with_leader(partition.leader());
         Self {
             causes,
             conditions,
+            depends_on_assumed_min_isr: lacks_replica && known_min_isr.is_none(),
             is_stuck: partition.reassigning()
                 && (partition.leader() < 0 || needed_replicas.any(is_down)),
         }

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use kraftd_core::controller::partitions::partition_change::{NO_LEADER, NO_LEADER_CHANGE};
+use kraftd_core::controller::partitions::partition_change::{
+    NO_LEADER, NO_LEADER_CHANGE, RECOVERED, RECOVERING,
+};
 use kraftd_core::image::configs;
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::records::batch::Batch;
@@ -33,10 +35,6 @@ const EVENTS_MAX: usize = 16;
 /// A follower that falls behind leaves the ISRs of its partitions one by one. ISR exits within this
 /// time of the first are counted as a single event.
 const SAME_ISR_EXIT_WINDOW_MS: i64 = 30_000;
-
-// The values of `leader_recovery_state` in a `PartitionChangeRecord` that change the state.
-const RECOVERED: i8 = 0;
-const RECOVERING: i8 = 1;
 
 /// A topic id and a partition index.
 pub(crate) type PartitionKey = (Uuid, i32);
@@ -685,11 +683,8 @@ impl Timeline {
     /// Since when a partition has been offline. Call this only for a partition that is offline now.
     pub fn offline_since(&self, key: PartitionKey) -> Option<Since> {
         self.partition_state_since(key, |history| {
-            history
-                .unusual_states
-                .as_ref()?
-                .offline_since
-                .map(Since::exactly)
+            let states = history.unusual_states.as_ref()?;
+            states.offline_since.map(Since::exactly)
         })
     }
 
@@ -697,11 +692,8 @@ impl Timeline {
     /// being reassigned now.
     pub fn reassigning_since(&self, key: PartitionKey) -> Option<Since> {
         self.partition_state_since(key, |history| {
-            history
-                .unusual_states
-                .as_ref()?
-                .reassigning_since
-                .map(Since::exactly)
+            let states = history.unusual_states.as_ref()?;
+            states.reassigning_since.map(Since::exactly)
         })
     }
 
