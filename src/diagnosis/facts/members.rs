@@ -152,9 +152,7 @@ impl<'a> Quorum<'a> {
 
     /// The status that each kraftd controller has reported about itself.
     pub fn local_statuses(&self) -> impl Iterator<Item = &'a LocalStatus> + Clone {
-        self.members
-            .iter()
-            .filter_map(|member| member.view?.local_status.as_ref())
+        self.members.iter().filter_map(Controller::local_status)
     }
 
     /// Builds the [`QuorumView`] from the leader's response, and adds what the other controllers
@@ -201,17 +199,17 @@ impl<'a> Quorum<'a> {
 
     /// Whether a broker has forwarded the leader's response.
     pub fn is_forwarded(&self) -> bool {
-        self.answers
-            .iter()
-            .any(|answer| answer.route == AnswerRoute::Forwarded)
+        has_forwarded_answer(self.answers)
+    }
+
+    fn metadata_version(&self) -> Option<MetadataVersion> {
+        MetadataVersion::from_level(self.most_current_view()?.feature_level(METADATA_VERSION))
     }
 
     /// Whether `metadata.version` is too low for the controllers to report the cluster id.
     pub fn hides_cluster_id(&self) -> bool {
-        let version = self
-            .most_current_view()
-            .and_then(|view| MetadataVersion::from_level(view.feature_level(METADATA_VERSION)));
-        version.is_some_and(|version| !version.controller_registration())
+        self.metadata_version()
+            .is_some_and(|version| !version.controller_registration())
     }
 
     /// Whether the metadata log defines the voters (KIP-853), or `None` if the voters are unknown.
@@ -268,11 +266,8 @@ impl<'a> Quorum<'a> {
     /// Whether `metadata.version` supports unregistering a controller. True if the version is
     /// unknown.
     fn can_unregister_controllers(&self) -> bool {
-        let level = self
-            .most_current_view()
-            .map(|view| view.feature_level(METADATA_VERSION));
-        let version = level.and_then(MetadataVersion::from_level);
-        version.is_none_or(MetadataVersion::controller_unregistration)
+        self.metadata_version()
+            .is_none_or(MetadataVersion::controller_unregistration)
     }
 
     /// Why controller `id` has not responded at its address. `answer` is the result of the query
@@ -338,14 +333,11 @@ impl<'a> Quorum<'a> {
         let is_absent = voter.is_none() && response.is_none() && error.is_some();
         let is_retired =
             is_absent && !self.is_outside_network && !self.can_unregister_controllers();
-        let progress = if is_retired {
-            None
-        } else {
-            replicas
-                .iter()
-                .find(|replica| replica.key.id == id)
-                .copied()
-        };
+        let listed_progress = replicas
+            .iter()
+            .find(|replica| replica.key.id == id)
+            .copied();
+        let progress = if is_retired { None } else { listed_progress };
 
         let silent_durations_ms = self
             .views
@@ -383,6 +375,11 @@ impl<'a> Quorum<'a> {
             },
         )
     }
+}
+
+fn has_forwarded_answer(answers: &[Answer]) -> bool {
+    let mut routes = answers.iter().map(|answer| answer.route);
+    routes.any(|route| route == AnswerRoute::Forwarded)
 }
 
 /// Whether `view` comes from a leader that lists at least one observer.
@@ -431,10 +428,7 @@ fn is_separate_quorum(view: &VoterFacts, all_views: &[(&HostPort, &VoterFacts)])
 /// Whether this process cannot reach the controllers at their advertised addresses; see
 /// [`Quorum::is_outside_network`].
 fn is_outside_cluster_network(answers: &[Answer], views: &[(&HostPort, &VoterFacts)]) -> bool {
-    if answers
-        .iter()
-        .any(|answer| answer.route == AnswerRoute::Forwarded)
-    {
+    if has_forwarded_answer(answers) {
         return true;
     }
 
@@ -469,16 +463,17 @@ fn is_outside_cluster_network(answers: &[Answer], views: &[(&HostPort, &VoterFac
             .all(|address| is_given_by_user(address) && !advertised_addresses.contains(address))
 }
 
-impl Controller<'_> {
+impl<'a> Controller<'a> {
+    fn local_status(&self) -> Option<&'a LocalStatus> {
+        self.view?.local_status.as_ref()
+    }
+
     /// The controller's directory id: from the voter set, or else from its own status, or else from
     /// the leader's list of replicas.
     pub fn directory(&self) -> Option<Uuid> {
-        let self_reported_key = self
-            .view
-            .and_then(|view| Some(view.local_status.as_ref()?.key));
         let keys = [
             self.voter.map(|voter| voter.key),
-            self_reported_key,
+            self.local_status().map(|status| status.key),
             self.progress.map(|replica| replica.key),
         ];
         let mut directories = keys.into_iter().flatten().map(|key| key.directory);
@@ -488,9 +483,7 @@ impl Controller<'_> {
     /// The controller's log end offset according to the leader, or else according to the
     /// controller's own status.
     pub fn log_end(&self) -> Option<i64> {
-        let self_reported_end = self
-            .view
-            .and_then(|view| Some(view.local_status.as_ref()?.log_end));
+        let self_reported_end = self.local_status().map(|status| status.log_end);
         self.progress
             .and_then(|replica| replica.log_end)
             .or(self_reported_end)

@@ -279,16 +279,10 @@ impl VoterFacts {
 
     /// The controller's high watermark. A Java controller reports it only while it leads.
     pub fn high_watermark(&self) -> Option<i64> {
-        let status_watermark = self
-            .local_status
-            .as_ref()
-            .map(|status| status.high_watermark);
-        let response_watermark = self
-            .leader_response
-            .as_ref()
-            .map(|response| response.high_watermark);
-        status_watermark
-            .or(response_watermark)
-            .filter(|offset| *offset >= 0)
+        let high_watermark = match &self.local_status {
+            Some(status) => status.high_watermark,
+            None => self.leader_response.as_ref()?.high_watermark,
+        };
+        (high_watermark >= 0).then_some(high_watermark)
     }
 }

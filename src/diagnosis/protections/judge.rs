@@ -144,7 +144,7 @@ impl ProtectionEvidence<'_> {
 
     fn standing(&self, protection: Protection) -> Standing {
         let (force, limitation) = match self.check(protection) {
-            Ok(()) => (Force::On, self.limitation(protection).unwrap_or_default()),
+            Ok(()) => (Force::On, self.limitation(protection)),
             Err(_) if self.is_opted_out(protection) => {
                 let reason = format!("{PROTECTIONS}=false");
                 let remedy = SAME_MODE_REMEDY.to_owned();
@@ -168,13 +168,13 @@ impl ProtectionEvidence<'_> {
 
     /// What a protection does not cover, although it is on. This is advice, and changes no exit
     /// code.
-    fn limitation(&self, protection: Protection) -> Option<Limitation> {
-        match protection {
-            Protection::CrashDetection => self.exemption.map(|exemption| Limitation {
+    fn limitation(&self, protection: Protection) -> Limitation {
+        match (protection, self.exemption) {
+            (Protection::CrashDetection, Some(exemption)) => Limitation {
                 reason: exemption.description(),
                 remedy: CrashDetectionExemption::RATIONALE.to_owned(),
-            }),
-            _ => None,
+            },
+            _ => Limitation::default(),
         }
     }
 

@@ -52,9 +52,8 @@ impl ProtectionTable {
     /// Builds the table from what the voters have reported about themselves.
     pub fn from_quorum(quorum: &QuorumView) -> Self {
         let states_of_voter = |id: NodeId| {
-            let reported_states = quorum.protections.get(&id);
             // The state, reason and fix to use for each protection that the voter has not reported.
-            let (force, reason, remedy) = match reported_states {
+            let (force, reason, remedy) = match quorum.protections.get(&id) {
                 _ if quorum.java_voters.contains(&id) => (
                     Force::Off,
                     "it runs the Java controller",
@@ -73,10 +72,7 @@ impl ProtectionTable {
             };
 
             Vec::from_iter(Protection::ALL.map(|protection| {
-                let mut standings = reported_states
-                    .into_iter()
-                    .flat_map(|standings| standings.iter());
-                let standing = standings.find(|standing| standing.protection == protection);
+                let standing = quorum.standing_at(id, protection);
                 standing.cloned().unwrap_or_else(|| Standing {
                     protection,
                     force,
@@ -86,7 +82,7 @@ impl ProtectionTable {
             }))
         };
 
-        let ids = quorum.voters.iter().map(|voter| voter.key.id);
+        let ids = quorum.voter_ids();
         // Only kraftd reports its protections, so a voter with a report is not a Java controller.
         let mut java_voters = BTreeSet::from_iter(quorum.java_voters.iter().copied());
         java_voters.retain(|id| !quorum.protections.contains_key(id));
@@ -217,13 +213,12 @@ impl ProtectionTable {
     pub fn json(&self) -> Value {
         let to_json = |protection: Protection| {
             let voters = self.states_of(protection).map(|(id, standing)| {
-                let Standing {
-                    force,
-                    reason,
-                    remedy,
-                    ..
-                } = standing;
-                json!({"id": id.0, "state": force.name(), "reason": reason, "remedy": remedy})
+                json!({
+                    "id": id.0,
+                    "state": standing.force.name(),
+                    "reason": standing.reason,
+                    "remedy": standing.remedy,
+                })
             });
             json!({
                 "name": protection.name(),
@@ -240,9 +235,12 @@ impl QuorumView {
     /// The state of `protection` as this voter has reported it. `None` if the voter has not
     /// reported it.
     pub fn protection_state_at(&self, voter: NodeId, protection: Protection) -> Option<Force> {
+        Some(self.standing_at(voter, protection)?.force)
+    }
+
+    fn standing_at(&self, voter: NodeId, protection: Protection) -> Option<&Standing> {
         let mut standings = self.protections.get(&voter)?.iter();
-        let standing = standings.find(|standing| standing.protection == protection)?;
-        Some(standing.force)
+        standings.find(|standing| standing.protection == protection)
     }
 
     pub(super) fn leader_has_protection(&self, protection: Protection) -> bool {

@@ -95,6 +95,17 @@ fn acl_verdict<'a>(
     verdict
 }
 
+/// Whether the ACLs clearly allow `user` all of the `operations` on the resource.
+fn is_allowed(
+    acls: &Acls,
+    user: Option<&str>,
+    operations: &[Operation],
+    resource: Resource<'_>,
+) -> bool {
+    let verdict = acl_verdict(acls, user, operations.iter().copied(), resource);
+    matches!(verdict, AclVerdict::Allowed)
+}
+
 /// The topics to which an ACL applies.
 pub(super) enum AclScope<'a> {
     NoTopic,
@@ -132,8 +143,8 @@ impl TopicAclHasher {
         user: Option<&str>,
         name: &str,
     ) -> Option<Terms> {
-        let verdict = acl_verdict(acls, user, READ_OPERATIONS, Resource::Topic(name));
-        (!matches!(verdict, AclVerdict::Allowed)).then(|| self.hash_acls_of(acls, name))
+        let may_read = is_allowed(acls, user, &READ_OPERATIONS, Resource::Topic(name));
+        (!may_read).then(|| self.hash_acls_of(acls, name))
     }
 
     fn hash_acls_of(&mut self, acls: &Acls, topic: &str) -> Terms {
@@ -172,10 +183,9 @@ pub(super) fn hash_credentials(image: &Image, user: Option<&str>) -> Terms {
 
     // Hash the cluster's ACLs only if they do not clearly allow the access. While they do, changing
     // them needs no new access test.
-    let verdict = acl_verdict(acls, user, DESCRIBE_OPERATIONS, Resource::Cluster);
-    let is_allowed = matches!(verdict, AclVerdict::Allowed);
+    let may_describe = is_allowed(acls, user, &DESCRIBE_OPERATIONS, Resource::Cluster);
     let deciding_acls =
-        (!is_allowed).then(|| Vec::from_iter(matching_acls(acls, Resource::Cluster)));
+        (!may_describe).then(|| Vec::from_iter(matching_acls(acls, Resource::Cluster)));
     deciding_acls.hash(&mut hasher);
 
     // Hash the SCRAM salt to detect a new password, which always comes with a new salt.
@@ -258,19 +268,13 @@ pub fn full_trial_sample(
 
 /// Whether an ACL allows the user DESCRIBE_CONFIGS on the topic.
 pub(super) fn may_describe_configs(acls: &Acls, user: Option<&str>, topic: &str) -> bool {
-    let verdict = acl_verdict(
-        acls,
-        user,
-        [Operation::DescribeConfigs],
-        Resource::Topic(topic),
-    );
-    matches!(verdict, AclVerdict::Allowed)
+    let topic = Resource::Topic(topic);
+    is_allowed(acls, user, &[Operation::DescribeConfigs], topic)
 }
 
 /// Whether an ACL allows the user DESCRIBE on the group.
 pub(super) fn may_describe_group(acls: &Acls, user: Option<&str>, group: &str) -> bool {
-    let verdict = acl_verdict(acls, user, [Operation::Describe], Resource::Group(group));
-    matches!(verdict, AclVerdict::Allowed)
+    is_allowed(acls, user, &[Operation::Describe], Resource::Group(group))
 }
 
 fn partitions_led_by<'a>(
