@@ -1,7 +1,7 @@
 //! Which areas of a cluster a verdict covers, and which it does not.
 
 use super::facts::needs::{Gap, Need};
-use super::facts::subject::Subject;
+use super::facts::source::Source;
 
 /// The line that lists what kraftd never checks. kraftd observes the quorum, the brokers and the
 /// replicas, but does not act as an application's client.
@@ -23,26 +23,17 @@ const AREAS: [(&str, &[Need]); 6] = [
     ("some configs", &[Need::Settings, Need::TopicSettings]),
 ];
 
-pub(super) struct Coverage {
-    /// The names of the areas for which no fact is missing.
-    pub(super) checked_areas: Vec<&'static str>,
-    /// The line that tells the user what the verdict does not cover.
-    pub(super) not_covered_line: &'static str,
+/// The names of the areas for which no fact is missing.
+pub(super) fn checked_areas(source: &Source, gaps: &[Gap]) -> Vec<&'static str> {
+    let is_known = |need: &Need| source.has_metadata() && gaps.iter().all(|gap| gap.need != *need);
+    let checked_areas = AREAS.iter().filter(|(_, needs)| needs.iter().all(is_known));
+    checked_areas.map(|(name, _)| *name).collect()
 }
 
-impl Coverage {
-    pub(super) fn of(subject: &Subject<'_>, gaps: &[Gap]) -> Self {
-        let source = &subject.facts.source;
-        let is_known =
-            |need: &Need| source.has_metadata() && gaps.iter().all(|gap| gap.need != *need);
-        let checked_areas = AREAS.iter().filter(|(_, needs)| needs.iter().all(is_known));
-
-        Self {
-            checked_areas: checked_areas.map(|(name, _)| *name).collect(),
-            not_covered_line: match source.broker_view() {
-                Some(_) => NOT_COVERED_LINE_WITHOUT_LOG,
-                None => NOT_COVERED_LINE,
-            },
-        }
+/// The line that tells the user what the verdict does not cover.
+pub(super) const fn not_covered_line(source: &Source) -> &'static str {
+    match source.broker_view() {
+        Some(_) => NOT_COVERED_LINE_WITHOUT_LOG,
+        None => NOT_COVERED_LINE,
     }
 }

@@ -12,7 +12,7 @@ use super::checks::node;
 use super::checks::run::{RuleInput, run_rules};
 use super::checks::table::{Check, CheckTrait};
 use super::context::{OperationContext, QuorumPhase, frozen};
-use super::coverage::Coverage;
+use super::coverage;
 use super::facts::missing::AffectedNodes;
 use super::facts::needs::{Gap, Need};
 use super::facts::source::SourceKind;
@@ -96,18 +96,18 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         blind_spots::not_checked_line(diagnosis_input, &gaps)
     };
 
+    let source = &diagnosis_input.facts.source;
     let mut verdict = Verdict {
         severity: Severity::Healthy,
         title: Severity::Healthy.title(),
         summary: String::new(),
         headline: String::new(),
-        coverage: Coverage::of(diagnosis_input, &gaps),
+        checked_areas: coverage::checked_areas(source, &gaps),
+        not_covered_line: coverage::not_covered_line(source),
         overview: overview(diagnosis_input),
         accepted: accepted_findings,
         findings,
-        affected_partitions: diagnosis_input
-            .facts
-            .source
+        affected_partitions: source
             .has_metadata()
             .then(|| survey.partitions_by_condition.clone()),
         explanations,

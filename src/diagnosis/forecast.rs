@@ -7,14 +7,13 @@ use std::collections::BTreeSet;
 use foldhash::quality::FixedState;
 use indexmap::IndexSet;
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
-use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::partitions::stop::{
     ForecastState, StopEffect, StopForecast, StopOutcome,
 };
 use kraftd_core::image::{FoundPartition, Image, TopicRef};
+use kraftd_core::types::NoteKind;
 use kraftd_core::types::format::count;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
-use kraftd_core::types::{Diagnosis, NoteKind};
 
 use crate::facts::by_shape::ShapeCache;
 use crate::facts::cluster::ClusterFacts;
@@ -38,7 +37,6 @@ pub(super) struct BrokerStates<'a> {
     pub(super) silent: &'a BTreeSet<i32>,
     /// The brokers that run, although they are fenced.
     pub(super) starting: &'a BTreeSet<i32>,
-    pub(super) sick_diagnoses: &'a [Diagnosis],
 }
 
 /// What would happen to the partitions if some nodes stopped now.
@@ -79,15 +77,17 @@ pub(super) struct Forecast {
 impl Forecast {
     /// Forecasts the stop of `nodes`. Each list of partitions gets at most `list_limit` names.
     pub(super) fn new(
+        image: &Image,
         facts: &ClusterFacts,
-        rules: ElectionRules<'_>,
         min_isr_defaults: &MinIsrDefaults,
         nodes: &BTreeSet<i32>,
         brokers: BrokerStates<'_>,
         list_limit: usize,
     ) -> Self {
         let ids = Vec::from_iter(nodes.iter().copied());
-        let unclean_elections = facts.unclean_elections(rules.image);
+        let rules = facts.quorum.election_rules(image);
+        let unclean_elections = facts.unclean_elections(image);
+        let sick_diagnoses = Vec::from_iter(facts.quorum.diagnoses().into_values());
         let is_stopping = |id| ids.contains(&id);
         let is_silent = |id| brokers.silent.contains(&id);
         let is_starting = |id| brokers.starting.contains(&id);
@@ -96,14 +96,14 @@ impl Forecast {
             is_stopping: &is_stopping,
             is_silent: &is_silent,
             is_starting: &is_starting,
-            sick_diagnoses: brokers.sick_diagnoses,
+            sick_diagnoses: &sick_diagnoses,
             min_isr: min_isr_defaults.with_config(topic.config()),
             allows_unclean: unclean_elections.allows_unclean(topic.config()),
         };
 
         let mut forecast = Self::default();
         let mut cache = ShapeCache::default();
-        for partition in rules.image.partitions_possibly_on(&ids) {
+        for partition in image.partitions_possibly_on(&ids) {
             let topic_forecast = forecast_for_topic(partition.topic);
             let impact = PartitionImpact::cached(&mut cache, &topic_forecast, partition);
             forecast.add(impact, partition, list_limit);
@@ -111,7 +111,7 @@ impl Forecast {
 
         // Record the new leader and ISR, but only for the partitions that `changed_partitions`
         // lists by name.
-        for partition in forecast.changed_partitions.find_in(rules.image) {
+        for partition in forecast.changed_partitions.find_in(image) {
             let topic_forecast = forecast_for_topic(partition.topic);
             let impact = PartitionImpact::cached(&mut cache, &topic_forecast, partition);
             let effect = impact.effect.as_ref().expect("only an effect is a change");
@@ -121,6 +121,37 @@ impl Forecast {
             forecast.state_indexes.push(index as u32);
         }
         forecast
+    }
+
+    /// Forecasts the stop of the sick broker `id` for a check, without lists of partitions.
+    pub(super) fn of_broker(subject: &Subject<'_>, id: i32) -> Self {
+        let image = subject.image();
+        let nodes = BTreeSet::from([id]);
+        let (silent_brokers, _) = silent_and_unseen_brokers(image, subject.quorum(), &nodes);
+        let states = BrokerStates {
+            silent: &silent_brokers,
+            starting: &BTreeSet::new(),
+        };
+
+        let min_isr_defaults = &subject.counts.default_min_isr;
+        Self::new(image, subject.facts, min_isr_defaults, &nodes, states, 0)
+    }
+
+    /// Whether the stop would cause an outage or risk data in a partition that is not exempt
+    /// because of a broker's sickness.
+    pub(super) const fn harms_working_partitions(&self) -> bool {
+        self.avoidable_outage_count + self.unavoidable_outages.count > 0 || self.always_risks_data
+    }
+
+    /// The advice to run `kraftd elect`, if the stop of a sick leader leaves partitions offline.
+    pub(super) fn election_advice(&self) -> Option<String> {
+        (self.unclean_election_count > 0).then(|| {
+            format!(
+                "After the stop, run `kraftd elect` with --execute for {} without another eligible \
+                 replica; messages that the elected replica lacks are lost.",
+                count(self.unclean_election_count, "partition")
+            )
+        })
     }
 
     /// Adds one partition to the totals, and classifies it as exempt, harmed avoidably, unharmed,
@@ -203,9 +234,7 @@ impl PartitionImpact {
         let state_before = partition.state;
         let effect = topic_forecast.effect(partition);
         let (leader, isr) = match &effect {
-            Some(StopEffect {
-                state_after: after, ..
-            }) => (after.leader, &after.isr[..]),
+            Some(effect) => (effect.state_after.leader, &effect.state_after.isr[..]),
             None => (state_before.leader(), state_before.isr()),
         };
 
@@ -226,55 +255,6 @@ impl PartitionImpact {
             effect,
         }
     }
-}
-
-/// The side effects of stopping a sick broker, as `can-stop` would forecast them.
-pub(super) struct StopCost {
-    /// Whether the stop would cause an outage or risk data in a partition that is not exempt
-    /// because of the broker's sickness.
-    pub(super) harms_working_partitions: bool,
-    /// The advice to run `kraftd elect`, if partitions need it after the stop.
-    pub(super) election_advice: Option<String>,
-}
-
-impl StopCost {
-    pub(super) fn of_broker(subject: &Subject<'_>, id: i32) -> Self {
-        let nodes = BTreeSet::from([id]);
-        let (silent_brokers, _) =
-            silent_and_unseen_brokers(subject.image(), subject.quorum(), &nodes);
-        let sick_diagnoses = Vec::from_iter(subject.quorum().diagnoses().into_values());
-        let states = BrokerStates {
-            silent: &silent_brokers,
-            starting: &BTreeSet::new(),
-            sick_diagnoses: &sick_diagnoses,
-        };
-        let min_isr_defaults = &subject.counts.default_min_isr;
-        let forecast = Forecast::new(
-            subject.facts,
-            subject.election_rules(),
-            min_isr_defaults,
-            &nodes,
-            states,
-            0,
-        );
-
-        let outage_count = forecast.avoidable_outage_count + forecast.unavoidable_outages.count;
-        Self {
-            harms_working_partitions: outage_count > 0 || forecast.always_risks_data,
-            election_advice: election_advice(&forecast),
-        }
-    }
-}
-
-/// The advice to run `kraftd elect`, if the stop of a sick leader leaves partitions offline.
-pub(super) fn election_advice(forecast: &Forecast) -> Option<String> {
-    (forecast.unclean_election_count > 0).then(|| {
-        format!(
-            "After the stop, run `kraftd elect` with --execute for {} without another eligible \
-         replica; messages that the elected replica lacks are lost.",
-            count(forecast.unclean_election_count, "partition")
-        )
-    })
 }
 
 /// Finds the active brokers outside `nodes` on which a stop cannot rely. Returns two sets:

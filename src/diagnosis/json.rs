@@ -83,7 +83,7 @@ pub fn status_document<'a>(
         "recentChanges": source["recentChanges"],
         "accepted": Value::from_iter(verdict.accepted.iter().map(accepted_json)),
         "mode": verdict.protections_off,
-        "checked": verdict.coverage.checked_areas,
+        "checked": verdict.checked_areas,
         "notCovered": verdict.not_covered_line(),
         "unchecked": verdict.gaps,
         "uncheckedChecks": Value::from_iter(verdict.unchecked.iter().map(|check| check.name())),
@@ -110,25 +110,17 @@ pub fn status_document<'a>(
 fn reasons_json(verdict: &Verdict, bootstrap: Bootstrap<'_>) -> Value {
     let mut reasons = Vec::new();
     for problem in verdict.problems() {
-        let first_command = problem.commands(bootstrap).next();
-        reasons.push(reason_json(
-            problem.severity,
-            &problem.text,
-            first_command.as_deref(),
-        ));
+        reasons.push(json!({
+            "severity": problem.severity.key(),
+            "text": problem.text,
+            "command": problem.commands(bootstrap).next(),
+        }));
         for effect in &problem.effects {
-            reasons.push(reason_json(
-                Severity::of(effect.condition),
-                &effect.text,
-                None,
-            ));
+            let severity = Severity::of(effect.condition).key();
+            reasons.push(json!({"severity": severity, "text": effect.text, "command": null}));
         }
     }
     Value::Array(reasons)
-}
-
-fn reason_json(severity: Severity, text: &str, command: Option<&str>) -> Value {
-    json!({"severity": severity.key(), "text": text, "command": command})
 }
 
 fn accepted_json(finding: &Finding) -> Value {

@@ -6,7 +6,6 @@ use kraftd_core::types::format::{count, form, list, number};
 
 use super::checks::table::Check;
 use super::context::OperationContext;
-use super::coverage::Coverage;
 use super::entry::{self, Entry};
 use super::facts::condition::Condition;
 use super::facts::listed::PartitionList;
@@ -20,7 +19,8 @@ pub struct Verdict {
     pub(super) title: &'static str,
     pub(super) summary: String,
     pub(super) headline: String,
-    pub(super) coverage: Coverage,
+    pub(super) checked_areas: Vec<&'static str>,
+    pub(super) not_covered_line: &'static str,
     pub(super) overview: String,
     pub(super) findings: Vec<Finding>,
     pub(super) accepted: Vec<Finding>,
@@ -64,14 +64,14 @@ impl Verdict {
     /// The line that names the checked areas. `None` if there is no metadata, or if the verdict is
     /// "unknown".
     pub fn checked_line(&self) -> Option<String> {
-        let areas = &self.coverage.checked_areas;
+        let areas = &self.checked_areas;
         (!areas.is_empty() && self.severity != Severity::Unknown)
             .then(|| format!("Checked: {}.", list(areas)))
     }
 
     /// The line that says what kraftd never looks at, or cannot see from this source.
     pub const fn not_covered_line(&self) -> &'static str {
-        self.coverage.not_covered_line
+        self.not_covered_line
     }
 
     /// What kraftd could not see, and which flag or permission would show it, without a final

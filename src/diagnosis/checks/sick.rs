@@ -16,7 +16,7 @@ use crate::facts::listed::PartitionList;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::facts::survey::{Cause, ListsByCondition, Scope};
 use crate::finding::{Effect, Finding, Severity};
-use crate::forecast::StopCost;
+use crate::forecast::Forecast;
 use crate::remedies::{Action, Remedy};
 use crate::wording::noun_with_names;
 
@@ -347,8 +347,8 @@ fn advice_and_remedies(
     if severity != Severity::Critical {
         return with_inspection(repair_advice);
     }
-    let stop_cost = StopCost::of_broker(subject, id);
-    if stop_cost.harms_working_partitions {
+    let stop_cost = Forecast::of_broker(subject, id);
+    if stop_cost.harms_working_partitions() {
         return with_inspection(format!(
             "{repair_advice} Stopping the broker would fail over some partitions, but would harm \
              others or lose messages: `kraftd can-stop --node {id}` lists them."
@@ -365,7 +365,7 @@ fn advice_and_remedies(
     );
     let mut remedies = vec![Remedy::stop_sick_broker(id)];
 
-    if let Some(election_advice) = stop_cost.election_advice {
+    if let Some(election_advice) = stop_cost.election_advice() {
         advice += &format!(" {election_advice}");
         remedies.push(Action::CompareReplicas.into());
     }

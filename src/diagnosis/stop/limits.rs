@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use kraftd_core::types::NodeId;
 
-use super::question::{Evidence, Reply};
+use super::question::Evidence;
 use super::text::Objection;
 
 /// Answers "unknown" if the brokers may have hidden a replica on one of the `nodes`, or a
@@ -37,11 +37,10 @@ pub(super) fn incomplete_metadata_objection(
         .find_map(|id| broker_view.why_topics_hidden_on(**id))
         .or_else(|| broker_view.why_topic_configs_unknown())
         .or_else(why_broker_config_unknown)?;
-    Some(Objection {
-        reply: Reply::Unknown,
-        is_final: missing_fact.is_permanent,
-        lines: vec![missing_fact.text, missing_fact.advice.to_owned()],
-    })
+    Some(
+        Objection::unknown(missing_fact.text, missing_fact.advice)
+            .final_if(missing_fact.is_permanent),
+    )
 }
 
 /// The active brokers outside `nodes` that have not answered the query for their log directories.

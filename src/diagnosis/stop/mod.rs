@@ -126,16 +126,14 @@ impl Question<'_> {
         let (silent_brokers, mut unseen_brokers) = silent_and_unseen_brokers(image, quorum, &nodes);
         unseen_brokers.extend(limits::unanswered_brokers(evidence, &nodes));
         let starting_ids = starting_brokers(evidence);
-        let sick_diagnoses = Vec::from_iter(quorum.diagnoses().into_values());
         let forecast_without = |down_brokers: &BTreeSet<i32>, list_limit| {
             let states = BrokerStates {
                 silent: down_brokers,
                 starting: &starting_ids,
-                sick_diagnoses: &sick_diagnoses,
             };
             Forecast::new(
+                image,
                 evidence.facts,
-                quorum.election_rules(image),
                 &min_isr_defaults,
                 &nodes,
                 states,

@@ -22,7 +22,7 @@ use crate::facts::progress;
 use crate::facts::quorum::QuorumView;
 use crate::facts::subject::{Subject, brokers_have};
 use crate::finding::{Finding, Severity};
-use crate::forecast::{Forecast, OUTCOMES, election_advice};
+use crate::forecast::{Forecast, OUTCOMES};
 use crate::wording::noun_with_names;
 
 const UNAVOIDABLE_HINT: &str = "To accept that, pass --allow-unavoidable.";
@@ -38,12 +38,25 @@ pub(super) struct Objection {
 
 impl Objection {
     /// An objection with the reply no, which can go away while the caller waits.
-    const fn temporary_no(lines: Vec<String>) -> Self {
+    const fn no(lines: Vec<String>) -> Self {
         Self {
             reply: Reply::No,
             is_final: false,
             lines,
         }
+    }
+
+    /// An objection with the reply "unknown", which can go away while the caller waits.
+    pub(super) fn unknown(reason: String, advice: &str) -> Self {
+        Self {
+            reply: Reply::Unknown,
+            is_final: false,
+            lines: vec![reason, advice.to_owned()],
+        }
+    }
+
+    pub(super) fn final_if(self, is_final: bool) -> Self {
+        Self { is_final, ..self }
     }
 }
 
@@ -115,11 +128,7 @@ pub(super) fn partitions_objection(
             list(topics.take(EXAMPLES_MAX)),
         ));
     }
-    Some(Objection {
-        reply: Reply::No,
-        is_final,
-        lines,
-    })
+    Some(Objection::no(lines).final_if(is_final))
 }
 
 /// Says why the stop has to wait for the broker `id`, and what the operator can do about it.
@@ -193,16 +202,15 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
     let catch_up = [false, true]
         .into_iter()
         .find_map(|is_reassignment| evidence.facts.progress(evidence.image, id, is_reassignment));
-    match catch_up {
-        Some(catch_up) if catch_up.is_stuck => format!(
-            "Check {sync_text} {} See `kraftd status`.",
-            progress::describe_progress(catch_up)
-        ),
-        Some(catch_up) => format!(
-            "Wait for {sync_text} {}",
-            progress::describe_progress(catch_up)
-        ),
-        None => format!("Wait for {sync_text}"),
+    let Some(catch_up) = catch_up else {
+        return format!("Wait for {sync_text}");
+    };
+
+    let progress_text = progress::describe_progress(catch_up);
+    if catch_up.is_stuck {
+        format!("Check {sync_text} {progress_text} See `kraftd status`.")
+    } else {
+        format!("Wait for {sync_text} {progress_text}")
     }
 }
 
@@ -218,7 +226,7 @@ pub(super) fn second_process_objection(
         .filter(|note| note.kind() == NoteKind::SecondProcess && nodes.contains(&note.broker.0))
         .find(|note| !second_process::refused_process_may_have_data(evidence.quorum(), note))?;
     let finding = second_process::finding(evidence.image, note);
-    Some(Objection::temporary_no(vec![finding.text, finding.advice]))
+    Some(Objection::no(vec![finding.text, finding.advice]))
 }
 
 /// Answers no if nodes that are to leave permanently still have replicas.
@@ -253,7 +261,7 @@ pub(super) fn remaining_replicas_objection(
             list(ids).replace(' ', "")
         ));
     }
-    Some(Objection::temporary_no(lines))
+    Some(Objection::no(lines))
 }
 
 fn voters_among(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
@@ -322,7 +330,7 @@ pub(super) fn remaining_voters_objection(
             ));
         }
     }
-    Some(Objection::temporary_no(lines))
+    Some(Objection::no(lines))
 }
 
 /// Answers no if a voter stops, and the remaining voters that run and have caught up are not a
@@ -368,29 +376,18 @@ pub(super) fn quorum_objection(
             "Waiting cannot help: too few voters remain. {UNAVOIDABLE_HINT}"
         ));
     }
-    let objection = Objection {
-        reply: Reply::No,
-        is_final,
-        lines,
-    };
+    let objection = Objection::no(lines).final_if(is_final);
     (Some(objection), unready_voters)
 }
 
 /// Answers "unknown" if it depends on an unknown `min.insync.replicas` whether some partitions stay
 /// writable.
 pub(super) fn unknown_min_isr_objection(forecast: &Forecast, may_be_reported: bool) -> Objection {
-    Objection {
-        reply: Reply::Unknown,
-        is_final: !may_be_reported,
-        lines: vec![
-            format!(
-                "For {}, min.insync.replicas is unknown: it is set only in the brokers' static \
-                 config.",
-                count(forecast.unknown_min_isr_count, "partition")
-            ),
-            ASSUMED_MIN_ISR_ADVICE.to_owned(),
-        ],
-    }
+    let reason = format!(
+        "For {}, min.insync.replicas is unknown: it is set only in the brokers' static config.",
+        count(forecast.unknown_min_isr_count, "partition")
+    );
+    Objection::unknown(reason, ASSUMED_MIN_ISR_ADVICE).final_if(!may_be_reported)
 }
 
 /// The text with which `can-stop` objects to a stop that relies on brokers that may have failed.
@@ -434,14 +431,8 @@ pub(super) fn suspect_brokers_objection(
     SuspicionWording { symptom, advice }: SuspicionWording,
 ) -> Option<Objection> {
     let needed_brokers = Vec::from_iter(&worst_case.awaited_brokers & suspect_brokers);
-    (!needed_brokers.is_empty()).then(|| Objection {
-        reply: Reply::Unknown,
-        is_final: false,
-        lines: vec![
-            format!("{} {symptom}.", brokers_have(&needed_brokers)),
-            advice.to_owned(),
-        ],
-    })
+    let reason = || format!("{} {symptom}.", brokers_have(&needed_brokers));
+    (!needed_brokers.is_empty()).then(|| Objection::unknown(reason(), advice))
 }
 
 /// The lines to print if the reply is yes, without the warnings: what the stop does, and how to go
@@ -492,7 +483,7 @@ pub(super) fn approval_lines(
     }
 
     lines.extend(outcome_lines(forecast, question.lists_all).flatten());
-    lines.extend(election_advice(forecast));
+    lines.extend(forecast.election_advice());
     if let Some(id) = quorum.leader
         && nodes.contains(&id.0)
         && !loses_quorum
@@ -560,11 +551,10 @@ pub(super) fn still_starting_warning(ids: &BTreeSet<i32>) -> Option<String> {
 pub fn fault_tolerance_sentence(subject: &Subject<'_>) -> String {
     let brokers = subject.image().brokers().values();
     let mut brokers_by_rack: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
-    for (rack, id) in brokers
-        .clone()
-        .filter_map(|broker| Some((broker.rack.as_deref()?, broker.id)))
-    {
-        brokers_by_rack.entry(rack).or_default().insert(id.0);
+    for broker in brokers.clone() {
+        if let Some(rack) = &broker.rack {
+            brokers_by_rack.entry(rack).or_default().insert(broker.id.0);
+        }
     }
 
     // The failure of a rack is considered only in a cluster with several racks.

@@ -9,7 +9,7 @@ use crate::facts::readings::Slowness;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
 use crate::finding::Finding;
-use crate::forecast::StopCost;
+use crate::forecast::Forecast;
 use crate::remedies::Action;
 
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
@@ -83,7 +83,7 @@ fn advice_and_action(subject: &Subject<'_>, id: i32) -> (String, Action) {
     if is_copying {
         let text = "The broker is also catching up on other replicas, which can cause the delay.";
         (text.to_owned(), Action::Inspect(id))
-    } else if StopCost::of_broker(subject, id).harms_working_partitions {
+    } else if Forecast::of_broker(subject, id).harms_working_partitions() {
         let text =
             format!("Stopping it would affect the partitions that {can_stop_command} lists.");
         (text, Action::Inspect(id))
