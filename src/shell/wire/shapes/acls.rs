@@ -21,19 +21,18 @@ pub(crate) static DESCRIBE_ACLS: Shape = Shape {
 
 pub(crate) static CREATE_ACLS: Shape = Shape {
     flexible_from: 2,
-    fields: &[field(
-        "Creations",
-        Array(&Struct(&[
-            field("ResourceType", Int8),
-            field("ResourceName", Str),
-            field("ResourcePatternType", Int8).since(1),
-            field("Principal", Str),
-            field("Host", Str),
-            field("Operation", Int8),
-            field("PermissionType", Int8),
-        ])),
-    )],
+    fields: &[field("Creations", Array(&Struct(ACL_CREATION)))],
 };
+
+const ACL_CREATION: &[Field] = &[
+    field("ResourceType", Int8),
+    field("ResourceName", Str),
+    field("ResourcePatternType", Int8).since(1),
+    field("Principal", Str),
+    field("Host", Str),
+    field("Operation", Int8),
+    field("PermissionType", Int8),
+];
 
 pub(crate) static DELETE_ACLS: Shape = Shape {
     flexible_from: 2,

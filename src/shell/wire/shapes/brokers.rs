@@ -1,5 +1,6 @@
 //! Requests of brokers and controllers for themselves.
 
+use super::raft::PARTITION_INDEX;
 use crate::wire::check::Kind::{Array, Bool, Int8, Int16, Int32, Int64, Str, Struct, Uint16, Uuid};
 use crate::wire::check::{Field, Shape, field};
 
@@ -63,32 +64,25 @@ pub(crate) static ALTER_PARTITION: Shape = Shape {
     fields: &[
         field("BrokerId", Int32),
         field("BrokerEpoch", Int64),
-        field(
-            "Topics",
-            Array(&Struct(&[
-                field("TopicId", Uuid).since(2),
-                field(
-                    "Partitions",
-                    Array(&Struct(&[
-                        field("PartitionIndex", Int32),
-                        field("LeaderEpoch", Int32),
-                        field("NewIsr", Array(&Int32)).until(2),
-                        field(
-                            "NewIsrWithEpochs",
-                            Array(&Struct(&[
-                                field("BrokerId", Int32),
-                                field("BrokerEpoch", Int64),
-                            ])),
-                        )
-                        .since(3),
-                        field("LeaderRecoveryState", Int8).since(1),
-                        field("PartitionEpoch", Int32),
-                    ])),
-                ),
-            ])),
-        ),
+        field("Topics", Array(&Struct(ISR_TOPIC))),
     ],
 };
+
+const ISR_TOPIC: &[Field] = &[
+    field("TopicId", Uuid).since(2),
+    field("Partitions", Array(&Struct(ISR_PARTITION))),
+];
+
+const ISR_PARTITION: &[Field] = &[
+    field("PartitionIndex", Int32),
+    field("LeaderEpoch", Int32),
+    field("NewIsr", Array(&Int32)).until(2),
+    field("NewIsrWithEpochs", Array(&Struct(BROKER_STATE))).since(3),
+    field("LeaderRecoveryState", Int8).since(1),
+    field("PartitionEpoch", Int32),
+];
+
+const BROKER_STATE: &[Field] = &[field("BrokerId", Int32), field("BrokerEpoch", Int64)];
 
 pub(crate) static ALLOCATE_PRODUCER_IDS: Shape = Shape {
     flexible_from: 0,
@@ -110,21 +104,16 @@ pub(crate) static ASSIGN_REPLICAS_TO_DIRS: Shape = Shape {
     fields: &[
         field("BrokerId", Int32),
         field("BrokerEpoch", Int64),
-        field(
-            "Directories",
-            Array(&Struct(&[
-                field("Id", Uuid),
-                field(
-                    "Topics",
-                    Array(&Struct(&[
-                        field("TopicId", Uuid),
-                        field(
-                            "Partitions",
-                            Array(&Struct(&[field("PartitionIndex", Int32)])),
-                        ),
-                    ])),
-                ),
-            ])),
-        ),
+        field("Directories", Array(&Struct(DIRECTORY))),
     ],
 };
+
+const DIRECTORY: &[Field] = &[
+    field("Id", Uuid),
+    field("Topics", Array(&Struct(DIRECTORY_TOPIC))),
+];
+
+const DIRECTORY_TOPIC: &[Field] = &[
+    field("TopicId", Uuid),
+    field("Partitions", Array(&Struct(PARTITION_INDEX))),
+];

@@ -3,16 +3,15 @@
 use crate::wire::check::Kind::{Array, Int16, Int32, Str, Struct};
 use crate::wire::check::{Field, Shape, field};
 
-static TOPIC: [Field; 2] = [
+const TOPIC: &[Field] = &[
     field("Name", Str),
-    field(
-        "Partitions",
-        Array(&Struct(&[
-            field("PartitionIndex", Int32),
-            field("ErrorCode", Int16),
-            field("ErrorMessage", Str).nullable(),
-        ])),
-    ),
+    field("Partitions", Array(&Struct(PARTITION_RESULT))),
+];
+
+const PARTITION_RESULT: &[Field] = &[
+    field("PartitionIndex", Int32),
+    field("ErrorCode", Int16),
+    field("ErrorMessage", Str).nullable(),
 ];
 
 /// The response to ElectLeaders, in version 2.
@@ -21,7 +20,7 @@ pub(crate) static ELECT_LEADERS_RESPONSE: Shape = Shape {
     fields: &[
         field("ThrottleTimeMs", Int32),
         field("ErrorCode", Int16),
-        field("ReplicaElectionResults", Array(&Struct(&TOPIC))),
+        field("ReplicaElectionResults", Array(&Struct(TOPIC))),
     ],
 };
 
@@ -32,6 +31,6 @@ pub(crate) static REASSIGN_RESPONSE: Shape = Shape {
         field("ThrottleTimeMs", Int32),
         field("ErrorCode", Int16),
         field("ErrorMessage", Str).nullable(),
-        field("Responses", Array(&Struct(&TOPIC))),
+        field("Responses", Array(&Struct(TOPIC))),
     ],
 };

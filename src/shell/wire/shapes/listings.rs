@@ -3,17 +3,16 @@
 use crate::wire::check::Kind::{Array, Bool, Bytes, Int8, Int16, Int32, Int64, Str, Struct, Uuid};
 use crate::wire::check::{Field, Shape, field};
 
-static SIZED_TOPIC: [Field; 2] = [
+const SIZED_TOPIC: &[Field] = &[
     field("Name", Str),
-    field(
-        "Partitions",
-        Array(&Struct(&[
-            field("PartitionIndex", Int32),
-            field("PartitionSize", Int64),
-            field("OffsetLag", Int64),
-            field("IsFutureKey", Bool),
-        ])),
-    ),
+    field("Partitions", Array(&Struct(SIZED_PARTITION))),
+];
+
+const SIZED_PARTITION: &[Field] = &[
+    field("PartitionIndex", Int32),
+    field("PartitionSize", Int64),
+    field("OffsetLag", Int64),
+    field("IsFutureKey", Bool),
 ];
 
 /// The response to DescribeLogDirs, in version 4.
@@ -22,20 +21,19 @@ pub(crate) static DIRECTORIES_RESPONSE: Shape = Shape {
     fields: &[
         field("ThrottleTimeMs", Int32),
         field("ErrorCode", Int16),
-        field(
-            "Results",
-            Array(&Struct(&[
-                field("ErrorCode", Int16),
-                field("LogDir", Str),
-                field("Topics", Array(&Struct(&SIZED_TOPIC))),
-                field("TotalBytes", Int64),
-                field("UsableBytes", Int64),
-            ])),
-        ),
+        field("Results", Array(&Struct(LOG_DIR))),
     ],
 };
 
-static LISTED_PARTITION: [Field; 7] = [
+const LOG_DIR: &[Field] = &[
+    field("ErrorCode", Int16),
+    field("LogDir", Str),
+    field("Topics", Array(&Struct(SIZED_TOPIC))),
+    field("TotalBytes", Int64),
+    field("UsableBytes", Int64),
+];
+
+const LISTED_PARTITION: &[Field] = &[
     field("ErrorCode", Int16),
     field("PartitionIndex", Int32),
     field("LeaderId", Int32),
@@ -50,32 +48,30 @@ pub(crate) static METADATA_RESPONSE: Shape = Shape {
     flexible_from: 9,
     fields: &[
         field("ThrottleTimeMs", Int32),
-        field(
-            "Brokers",
-            Array(&Struct(&[
-                field("NodeId", Int32),
-                field("Host", Str),
-                field("Port", Int32),
-                field("Rack", Str).nullable(),
-            ])),
-        ),
+        field("Brokers", Array(&Struct(LISTED_BROKER))),
         field("ClusterId", Str).nullable(),
         field("ControllerId", Int32),
-        field(
-            "Topics",
-            Array(&Struct(&[
-                field("ErrorCode", Int16),
-                field("Name", Str).nullable(),
-                field("TopicId", Uuid),
-                field("IsInternal", Bool),
-                field("Partitions", Array(&Struct(&LISTED_PARTITION))),
-                field("TopicAuthorizedOperations", Int32),
-            ])),
-        ),
+        field("Topics", Array(&Struct(LISTED_TOPIC))),
     ],
 };
 
-static MEMBER: [Field; 6] = [
+pub(super) const LISTED_BROKER: &[Field] = &[
+    field("NodeId", Int32),
+    field("Host", Str),
+    field("Port", Int32),
+    field("Rack", Str).nullable(),
+];
+
+const LISTED_TOPIC: &[Field] = &[
+    field("ErrorCode", Int16),
+    field("Name", Str).nullable(),
+    field("TopicId", Uuid),
+    field("IsInternal", Bool),
+    field("Partitions", Array(&Struct(LISTED_PARTITION))),
+    field("TopicAuthorizedOperations", Int32),
+];
+
+const MEMBER: &[Field] = &[
     field("MemberId", Str),
     field("GroupInstanceId", Str).nullable(),
     field("ClientId", Str),
@@ -89,23 +85,22 @@ pub(crate) static GROUPS_RESPONSE: Shape = Shape {
     flexible_from: 5,
     fields: &[
         field("ThrottleTimeMs", Int32),
-        field(
-            "Groups",
-            Array(&Struct(&[
-                field("ErrorCode", Int16),
-                field("ErrorMessage", Str).nullable(),
-                field("GroupId", Str),
-                field("GroupState", Str),
-                field("ProtocolType", Str),
-                field("ProtocolData", Str),
-                field("Members", Array(&Struct(&MEMBER))),
-                field("AuthorizedOperations", Int32),
-            ])),
-        ),
+        field("Groups", Array(&Struct(GROUP))),
     ],
 };
 
-static LISTED_ACL: [Field; 4] = [
+const GROUP: &[Field] = &[
+    field("ErrorCode", Int16),
+    field("ErrorMessage", Str).nullable(),
+    field("GroupId", Str),
+    field("GroupState", Str),
+    field("ProtocolType", Str),
+    field("ProtocolData", Str),
+    field("Members", Array(&Struct(MEMBER))),
+    field("AuthorizedOperations", Int32),
+];
+
+const LISTED_ACL: &[Field] = &[
     field("Principal", Str),
     field("Host", Str),
     field("Operation", Int8),
@@ -119,14 +114,13 @@ pub(crate) static ACLS_RESPONSE: Shape = Shape {
         field("ThrottleTimeMs", Int32),
         field("ErrorCode", Int16),
         field("ErrorMessage", Str).nullable(),
-        field(
-            "Resources",
-            Array(&Struct(&[
-                field("ResourceType", Int8),
-                field("ResourceName", Str),
-                field("PatternType", Int8),
-                field("Acls", Array(&Struct(&LISTED_ACL))),
-            ])),
-        ),
+        field("Resources", Array(&Struct(ACL_RESOURCE))),
     ],
 };
+
+const ACL_RESOURCE: &[Field] = &[
+    field("ResourceType", Int8),
+    field("ResourceName", Str),
+    field("PatternType", Int8),
+    field("Acls", Array(&Struct(LISTED_ACL))),
+];

@@ -3,14 +3,14 @@
 use crate::wire::check::Kind::{Array, Bytes, Int64, Str, Struct};
 use crate::wire::check::{Field, Shape, field};
 
-static PRINCIPAL: [Field; 2] = [field("PrincipalType", Str), field("PrincipalName", Str)];
+const PRINCIPAL: &[Field] = &[field("PrincipalType", Str), field("PrincipalName", Str)];
 
 pub(crate) static CREATE_DELEGATION_TOKEN: Shape = Shape {
     flexible_from: 2,
     fields: &[
         field("OwnerPrincipalType", Str).since(3).nullable(),
         field("OwnerPrincipalName", Str).since(3).nullable(),
-        field("Renewers", Array(&Struct(&PRINCIPAL))),
+        field("Renewers", Array(&Struct(PRINCIPAL))),
         field("MaxLifetimeMs", Int64),
     ],
 };
@@ -23,5 +23,5 @@ pub(crate) static CHANGE_DELEGATION_TOKEN: Shape = Shape {
 
 pub(crate) static DESCRIBE_DELEGATION_TOKEN: Shape = Shape {
     flexible_from: 2,
-    fields: &[field("Owners", Array(&Struct(&PRINCIPAL))).nullable()],
+    fields: &[field("Owners", Array(&Struct(PRINCIPAL))).nullable()],
 };
