@@ -598,7 +598,7 @@ impl LeaderHint {
 
 impl FetchResponse {
     /// A response without records and high watermark.
-    pub(super) fn empty(error: RaftError, hint: LeaderHint, log_start: Offset) -> Self {
+    pub fn empty(error: RaftError, hint: LeaderHint, log_start: Offset) -> Self {
         Self {
             error,
             hint,

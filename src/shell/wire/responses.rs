@@ -39,17 +39,19 @@ pub(crate) fn encode(answer: Answer, version: i16, out: &mut BytesMut) -> anyhow
 
 fn encode_raft(response: Response, version: i16, out: &mut BytesMut) -> anyhow::Result<()> {
     match response {
-        Response::Vote(it) => raft::vote(&it, version).encode(out, version),
-        Response::BeginQuorumEpoch(it) => {
-            raft::begin_quorum_epoch(&it, version).encode(out, version)
+        Response::Vote(vote) => raft::vote(&vote, version).encode(out, version),
+        Response::BeginQuorumEpoch(epoch) | Response::EndQuorumEpoch(epoch) => {
+            raft::quorum_epoch(&epoch, version).encode(out, version)
         }
-        Response::EndQuorumEpoch(it) => raft::end_quorum_epoch(&it, version).encode(out, version),
-        Response::Fetch(it) => encode_fetch(it, version, out),
-        Response::FetchSnapshot(it) => raft::fetch_snapshot(&it, version).encode(out, version),
-        Response::DescribeQuorum(it) => raft::describe_quorum(&it, version).encode(out, version),
-        Response::AddVoter(it) => voters::add_response(&it).encode(out, version),
-        Response::RemoveVoter(it) => voters::remove_response(&it).encode(out, version),
-        Response::UpdateVoter(it) => voters::update_response(&it).encode(out, version),
+        Response::Fetch(fetched) => encode_fetch(fetched, version, out),
+        Response::FetchSnapshot(part) => raft::fetch_snapshot(&part, version).encode(out, version),
+        Response::DescribeQuorum(quorum) => {
+            raft::describe_quorum(&quorum, version).encode(out, version)
+        }
+        Response::AddVoter(change) | Response::RemoveVoter(change) => {
+            voters::change_response(&change).encode(out, version)
+        }
+        Response::UpdateVoter(update) => voters::update_response(&update).encode(out, version),
     }
 }
 
@@ -61,15 +63,18 @@ fn encode_fetch(
     if response.records.len() > SHARED_RECORD_BYTES_MAX {
         return raft::fetch(&response, version).encode(out, version);
     }
+
     FETCHED.with_borrow_mut(|newest_first| {
         let mut known = newest_first.iter().flatten();
         if let Some(same) = known.find(|old| old.version == version && old.response == response) {
             out.extend_from_slice(&same.body);
             return Ok(());
         }
+
         let start = out.len();
         raft::fetch(&response, version).encode(out, version)?;
-        // The records may be a part of a much larger buffer.
+
+        // The records may be a part of a much larger buffer, which the cache must not keep alive.
         response.records = response.records.to_vec().into();
         newest_first.swap(0, 1);
         newest_first[0] = Some(Encoded {

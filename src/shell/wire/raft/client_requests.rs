@@ -1,19 +1,24 @@
 //! Requests that this node sends to other controllers.
+//!
+//! `kafka-protocol` omits a field that Kafka marks as ignorable from the versions that lack it. So
+//! the builders look at the version only for the other fields.
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use kafka_protocol::messages::{self as m, ApiKey, BrokerId};
-use kafka_protocol::protocol::{Encodable, StrBytes};
+use kafka_protocol::protocol::Encodable;
 use kraftd_core::raft::{self, CallFault, PeerRequest, Request};
-use kraftd_core::types::Uuid;
 use kraftd_core::types::ids::METADATA_TOPIC_ID;
+use kraftd_core::types::{ReplicaKey, Uuid};
 
-use super::{local_status, metadata_topic, text};
+use super::{local_status, metadata_topic, replica_key, text};
 
 /// The version of the first ApiVersions on a connection. All releases with a quorum know it, and it
 /// reports features whose lowest level is 0 (KIP-584).
 pub(crate) const API_VERSIONS_MAX: i16 = 4;
 /// The first version of ApiVersions with the software's name and with tagged fields.
 const API_VERSIONS_FLEXIBLE_SINCE: i16 = 3;
+/// The receiver in a request whose sender does not know it.
+const UNKNOWN_VOTER: ReplicaKey = replica_key(-1, Uuid::nil());
 
 /// An API of other controllers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,28 +142,28 @@ pub(crate) fn encode(
         PeerRequest::Versions => return put(&api_versions(), version, out),
         PeerRequest::Raft(request) => request,
     };
+
     match request {
-        Request::Vote(it) | Request::StatusQuery(it) if it.pre_vote && version < 2 => {
+        Request::Vote(ballot) | Request::StatusQuery(ballot) if ballot.pre_vote && version < 2 => {
+            // Without its flag, a pre-vote would count as a vote (KIP-996).
             Err(CallFault::Unsupported)
         }
-        Request::Vote(it) => put(&vote(it, version), version, out),
-        Request::StatusQuery(it) => {
-            let request =
-                vote(it, version).with_unknown_tagged_field(local_status::TAG, Bytes::new());
-            put(&request, version, out)
+        Request::Vote(request) => put(&vote(request), version, out),
+        Request::StatusQuery(request) => {
+            let query = vote(request).with_unknown_tagged_fields(local_status::mark());
+            put(&query, version, out)
         }
-        Request::BeginQuorumEpoch(it) => put(&begin(it, version), version, out),
-        Request::EndQuorumEpoch(it) => put(&end(it, version), version, out),
-        Request::Fetch(it) => put(&fetch(it, version), version, out),
-        Request::FetchSnapshot(it) => put(&fetch_snapshot(it, version), version, out),
-        Request::AddVoter(it) => put(&add_voter(it, version), version, out),
-        Request::RemoveVoter(it) => put(&remove_voter(it), version, out),
-        Request::UpdateVoter(it) => put(&update_voter(it), version, out),
+        Request::BeginQuorumEpoch(request) => put(&begin_quorum_epoch(request), version, out),
+        Request::EndQuorumEpoch(request) => put(&end_quorum_epoch(request), version, out),
+        Request::Fetch(request) => put(&fetch(request, version), version, out),
+        Request::FetchSnapshot(request) => put(&fetch_snapshot(request), version, out),
+        Request::AddVoter(request) => put(&add_voter(request, version), version, out),
+        Request::RemoveVoter(request) => put(&remove_voter(request), version, out),
+        Request::UpdateVoter(request) => put(&update_voter(request), version, out),
         Request::DescribeQuorum(_) => put(&describe_quorum(), version, out),
         Request::DescribeLocalStatus => {
-            let request =
-                describe_quorum().with_unknown_tagged_field(local_status::TAG, Bytes::new());
-            put(&request, version, out)
+            let query = describe_quorum().with_unknown_tagged_fields(local_status::mark());
+            put(&query, version, out)
         }
     }
 }
@@ -193,7 +198,7 @@ fn api_versions() -> m::ApiVersionsRequest {
 }
 
 fn describe_quorum() -> m::DescribeQuorumRequest {
-    use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+    use m::describe_quorum_request::{PartitionData, TopicData};
 
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
@@ -201,108 +206,95 @@ fn describe_quorum() -> m::DescribeQuorumRequest {
     m::DescribeQuorumRequest::default().with_topics(vec![topic])
 }
 
-fn cluster(id: Option<&String>) -> Option<StrBytes> {
-    id.map(|id| text(id))
-}
+fn vote(request: &raft::VoteRequest) -> m::VoteRequest {
+    use m::vote_request::{PartitionData, TopicData};
 
-fn vote(request: &raft::VoteRequest, version: i16) -> m::VoteRequest {
-    use kafka_protocol::messages::vote_request::{PartitionData, TopicData};
-
-    let mut partition = PartitionData::default()
+    let voter = request.voter.unwrap_or(UNKNOWN_VOTER);
+    let partition = PartitionData::default()
         .with_replica_id(BrokerId(request.candidate.id.0))
+        .with_replica_directory_id(request.candidate.directory)
         .with_replica_epoch(request.epoch.0)
+        .with_voter_directory_id(voter.directory)
         .with_last_offset_epoch(request.last_epoch.0)
-        .with_last_offset(request.last_offset.0);
-    let mut message =
-        m::VoteRequest::default().with_cluster_id(cluster(request.cluster_id.as_ref()));
-    if version >= 1 {
-        partition.replica_directory_id = request.candidate.directory;
-        message.voter_id = BrokerId(request.voter.map_or(-1, |voter| voter.id.0));
-        partition.voter_directory_id = request.voter.map_or(Uuid::nil(), |voter| voter.directory);
-    }
-    if version >= 2 {
-        partition.pre_vote = request.pre_vote;
-    }
+        .with_last_offset(request.last_offset.0)
+        .with_pre_vote(request.pre_vote);
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
         .with_partitions(vec![partition]);
-    message.with_topics(vec![topic])
+
+    m::VoteRequest::default()
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
+        .with_voter_id(BrokerId(voter.id.0))
+        .with_topics(vec![topic])
 }
 
-fn begin(request: &raft::BeginQuorumEpochRequest, version: i16) -> m::BeginQuorumEpochRequest {
-    use kafka_protocol::messages::begin_quorum_epoch_request::{
-        LeaderEndpoint, PartitionData, TopicData,
-    };
+fn begin_quorum_epoch(request: &raft::BeginQuorumEpochRequest) -> m::BeginQuorumEpochRequest {
+    use m::begin_quorum_epoch_request::{LeaderEndpoint, PartitionData, TopicData};
 
-    let mut partition = PartitionData::default()
+    let voter = request.voter.unwrap_or(UNKNOWN_VOTER);
+    let partition = PartitionData::default()
+        .with_voter_directory_id(voter.directory)
         .with_leader_id(BrokerId(request.leader_id.0))
         .with_leader_epoch(request.epoch.0);
-    let mut message =
-        m::BeginQuorumEpochRequest::default().with_cluster_id(cluster(request.cluster_id.as_ref()));
-    if version >= 1 {
-        message.voter_id = BrokerId(request.voter.map_or(-1, |voter| voter.id.0));
-        partition.voter_directory_id = request.voter.map_or(Uuid::nil(), |voter| voter.directory);
-        let endpoints = request.endpoints.iter().map(|(name, host, port)| {
-            LeaderEndpoint::default()
-                .with_name(text(name))
-                .with_host(text(host))
-                .with_port(*port)
-        });
-        message.leader_endpoints = endpoints.collect();
-    }
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
         .with_partitions(vec![partition]);
-    message.with_topics(vec![topic])
+
+    let endpoints = request.endpoints.iter().map(|(name, host, port)| {
+        LeaderEndpoint::default()
+            .with_name(text(name))
+            .with_host(text(host))
+            .with_port(*port)
+    });
+
+    m::BeginQuorumEpochRequest::default()
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
+        .with_voter_id(BrokerId(voter.id.0))
+        .with_topics(vec![topic])
+        .with_leader_endpoints(endpoints.collect())
 }
 
-fn end(request: &raft::EndQuorumEpochRequest, version: i16) -> m::EndQuorumEpochRequest {
-    use kafka_protocol::messages::end_quorum_epoch_request::{
-        PartitionData, ReplicaInfo, TopicData,
-    };
+fn end_quorum_epoch(request: &raft::EndQuorumEpochRequest) -> m::EndQuorumEpochRequest {
+    use m::end_quorum_epoch_request::{PartitionData, ReplicaInfo, TopicData};
 
-    let mut partition = PartitionData::default()
+    // Version 0 has the successors, and later versions have the candidates instead.
+    let successors = request.preferred.iter().map(|key| key.id.0);
+    let candidates = request.preferred.iter().map(|key| {
+        ReplicaInfo::default()
+            .with_candidate_id(BrokerId(key.id.0))
+            .with_candidate_directory_id(key.directory)
+    });
+
+    let partition = PartitionData::default()
         .with_leader_id(BrokerId(request.leader_id.0))
-        .with_leader_epoch(request.epoch.0);
-    let preferred = request.preferred.iter();
-    if version >= 1 {
-        let candidates = preferred.map(|key| {
-            ReplicaInfo::default()
-                .with_candidate_id(BrokerId(key.id.0))
-                .with_candidate_directory_id(key.directory)
-        });
-        partition.preferred_candidates = candidates.collect();
-    } else {
-        partition.preferred_successors = preferred.map(|key| key.id.0).collect();
-    }
+        .with_leader_epoch(request.epoch.0)
+        .with_preferred_successors(successors.collect())
+        .with_preferred_candidates(candidates.collect());
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
         .with_partitions(vec![partition]);
+
     m::EndQuorumEpochRequest::default()
-        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
         .with_topics(vec![topic])
 }
 
 fn fetch(request: &raft::FetchRequest, version: i16) -> m::FetchRequest {
-    use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
+    use m::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 
-    let replica = BrokerId(request.replica.id.0);
-    let mut partition = FetchPartition::default()
+    let partition = FetchPartition::default()
         .with_current_leader_epoch(request.current_leader_epoch)
         .with_fetch_offset(request.fetch_offset)
         .with_last_fetched_epoch(request.last_fetched_epoch)
-        .with_partition_max_bytes(0);
-    if version >= 17 {
-        partition.replica_directory_id = request.replica.directory;
-    }
-    if version >= 18 {
-        partition.high_watermark = request.high_watermark;
-    }
+        .with_partition_max_bytes(0)
+        .with_replica_directory_id(request.replica.directory)
+        .with_high_watermark(request.high_watermark);
     let topic = FetchTopic::default()
         .with_topic_id(METADATA_TOPIC_ID)
         .with_partitions(vec![partition]);
+
     let mut message = m::FetchRequest::default()
-        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
         .with_max_wait_ms(request.max_wait_ms)
         .with_min_bytes(0)
         .with_max_bytes(request.max_bytes)
@@ -310,6 +302,9 @@ fn fetch(request: &raft::FetchRequest, version: i16) -> m::FetchRequest {
     if request.declines_leadership {
         message.unknown_tagged_fields = local_status::mark();
     }
+
+    // KIP-903 has moved the id of the replica into a tagged field.
+    let replica = BrokerId(request.replica.id.0);
     if version >= 15 {
         message.with_replica_state(ReplicaState::default().with_replica_id(replica))
     } else {
@@ -317,26 +312,23 @@ fn fetch(request: &raft::FetchRequest, version: i16) -> m::FetchRequest {
     }
 }
 
-fn fetch_snapshot(request: &raft::FetchSnapshotRequest, version: i16) -> m::FetchSnapshotRequest {
-    use kafka_protocol::messages::fetch_snapshot_request::{
-        PartitionSnapshot, SnapshotId, TopicSnapshot,
-    };
+fn fetch_snapshot(request: &raft::FetchSnapshotRequest) -> m::FetchSnapshotRequest {
+    use m::fetch_snapshot_request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
 
     let id = SnapshotId::default()
         .with_end_offset(request.id.offset.0)
         .with_epoch(request.id.epoch.0);
-    let mut partition = PartitionSnapshot::default()
+    let partition = PartitionSnapshot::default()
         .with_current_leader_epoch(request.current_leader_epoch)
         .with_snapshot_id(id)
-        .with_position(request.position);
-    if version >= 1 {
-        partition.replica_directory_id = request.replica.directory;
-    }
+        .with_position(request.position)
+        .with_replica_directory_id(request.replica.directory);
     let topic = TopicSnapshot::default()
         .with_name(metadata_topic())
         .with_partitions(vec![partition]);
+
     m::FetchSnapshotRequest::default()
-        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
         .with_replica_id(BrokerId(request.replica.id.0))
         .with_max_bytes(request.max_bytes)
         .with_topics(vec![topic])
@@ -350,8 +342,9 @@ fn add_voter(request: &raft::AddVoterRequest, version: i16) -> m::AddRaftVoterRe
             .with_host(text(host))
             .with_port(*port)
     });
+
     m::AddRaftVoterRequest::default()
-        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
         .with_timeout_ms(request.timeout_ms)
         .with_voter_id(request.voter.id.0)
         .with_voter_directory_id(request.voter.directory)
@@ -361,13 +354,13 @@ fn add_voter(request: &raft::AddVoterRequest, version: i16) -> m::AddRaftVoterRe
 
 fn remove_voter(request: &raft::RemoveVoterRequest) -> m::RemoveRaftVoterRequest {
     m::RemoveRaftVoterRequest::default()
-        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
         .with_voter_id(request.voter.id.0)
         .with_voter_directory_id(request.voter.directory)
 }
 
 fn update_voter(request: &raft::UpdateVoterRequest) -> m::UpdateRaftVoterRequest {
-    use kafka_protocol::messages::update_raft_voter_request::{KRaftVersionFeature, Listener};
+    use m::update_raft_voter_request::{KRaftVersionFeature, Listener};
 
     let listeners = request.endpoints.iter().map(|(name, host, port)| {
         Listener::default()
@@ -378,8 +371,9 @@ fn update_voter(request: &raft::UpdateVoterRequest) -> m::UpdateRaftVoterRequest
     let range = KRaftVersionFeature::default()
         .with_min_supported_version(request.kraft_versions.0)
         .with_max_supported_version(request.kraft_versions.1);
+
     m::UpdateRaftVoterRequest::default()
-        .with_cluster_id(cluster(request.cluster_id.as_ref()))
+        .with_cluster_id(request.cluster_id.as_deref().map(text))
         .with_current_leader_epoch(request.current_leader_epoch)
         .with_voter_id(request.voter.id.0)
         .with_voter_directory_id(request.voter.directory)

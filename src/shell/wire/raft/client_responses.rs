@@ -9,10 +9,10 @@ use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{self, LeaderHint, RaftError, Response};
 use kraftd_core::types::features::KRAFT_VERSION;
 use kraftd_core::types::ids::{METADATA_TOPIC, METADATA_TOPIC_ID};
-use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch};
 
 use super::client_requests::{self as apis, Api};
-use super::{local_status, only};
+use super::{local_status, metadata_partition, offset_and_epoch, only, replica_key};
 use crate::wire::check::Shape;
 use crate::wire::shapes;
 
@@ -24,14 +24,9 @@ const HOST_BYTES_MAX: usize = 255;
 const MESSAGE_CHARS_MAX: usize = 500;
 
 /// Why a response is invalid.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub(crate) struct Garbage(pub(crate) String);
-
-impl std::fmt::Display for Garbage {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 fn garbage<T>(what: &str) -> Result<T, Garbage> {
     Err(Garbage(what.to_owned()))
@@ -48,48 +43,39 @@ const VOTER_APIS: [Api; 5] = [
 
 /// Decodes the body of a response.
 pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, Garbage> {
-    match api {
-        apis::VOTE => vote(read(&shapes::VOTE_RESPONSE, version, body)?),
-        apis::BEGIN_QUORUM_EPOCH => begin(read(&shapes::QUORUM_EPOCH_RESPONSE, version, body)?),
-        apis::END_QUORUM_EPOCH => end(read(&shapes::QUORUM_EPOCH_RESPONSE, version, body)?),
-        apis::FETCH => fetch(read(&shapes::FETCH_RESPONSE, version, body)?),
-        apis::FETCH_SNAPSHOT => {
-            fetch_snapshot(read(&shapes::FETCH_SNAPSHOT_RESPONSE, version, body)?)
-        }
-        apis::ADD_VOTER => Ok(PeerAnswer::Raft(Response::AddVoter(change(body)?))),
-        apis::REMOVE_VOTER => Ok(PeerAnswer::Raft(Response::RemoveVoter(change(body)?))),
-        apis::UPDATE_VOTER => update_voter(read(&shapes::UPDATE_VOTER_RESPONSE, version, body)?),
-        apis::DESCRIBE_QUORUM => {
-            let response =
-                describe_quorum(read(&shapes::DESCRIBE_QUORUM_RESPONSE, version, body)?)?;
-            Ok(PeerAnswer::Raft(Response::DescribeQuorum(response)))
-        }
+    let response = match api {
+        apis::VOTE => Response::Vote(vote(version, body)?),
+        apis::BEGIN_QUORUM_EPOCH => Response::BeginQuorumEpoch(quorum_epoch(version, body)?),
+        apis::END_QUORUM_EPOCH => Response::EndQuorumEpoch(quorum_epoch(version, body)?),
+        apis::FETCH => Response::Fetch(fetch(version, body)?),
+        apis::FETCH_SNAPSHOT => Response::FetchSnapshot(fetch_snapshot(version, body)?),
+        apis::ADD_VOTER => Response::AddVoter(change(body)?),
+        apis::REMOVE_VOTER => Response::RemoveVoter(change(body)?),
+        apis::UPDATE_VOTER => Response::UpdateVoter(update_voter(version, body)?),
+        apis::DESCRIBE_QUORUM => Response::DescribeQuorum(describe_quorum(version, body)?),
+
+        // These two are not responses of the Raft protocol.
         apis::REGISTER_CONTROLLER => {
             let response = change(body)?;
-            Ok(PeerAnswer::Registered(response.error, response.message))
+            return Ok(PeerAnswer::Registered(response.error, response.message));
         }
-        apis::API_VERSIONS => match api_versions(version, &body)? {
-            Versions::Known { ranges, kraft } => {
-                let is_served = |api: &Api| ranges.iter().any(|(key, ..)| *key == api.key);
-                if VOTER_APIS.iter().all(is_served) {
-                    Ok(PeerAnswer::Versions(kraft))
-                } else {
-                    Ok(PeerAnswer::NotAController)
-                }
-            }
-            Versions::Lower(_) => {
-                garbage("ApiVersions is rejected in a version that was supported")
-            }
-        },
-        _ => garbage("not a response for the consensus core"),
-    }
+        apis::API_VERSIONS => return voter_versions(version, &body),
+        _ => return garbage("not a response for the consensus core"),
+    };
+    Ok(PeerAnswer::Raft(response))
 }
 
-pub(crate) fn check(shape: &Shape, version: i16, body: &[u8]) -> Result<(), Garbage> {
-    match shape.check(body, version) {
-        Ok(size) if size.elements > ELEMENTS_MAX => garbage("too many elements"),
-        Ok(_) => Ok(()),
-        Err(error) => Err(Garbage(error.to_string())),
+/// Decodes the ApiVersions response that shows whether a node can be a voter.
+fn voter_versions(version: i16, body: &[u8]) -> Result<PeerAnswer, Garbage> {
+    let Versions::Known { ranges, kraft } = api_versions(version, body)? else {
+        return garbage("ApiVersions is rejected in a version that was supported");
+    };
+
+    let is_served = |api: &Api| ranges.iter().any(|(key, ..)| *key == api.key);
+    if VOTER_APIS.iter().all(is_served) {
+        Ok(PeerAnswer::Versions(kraft))
+    } else {
+        Ok(PeerAnswer::NotAController)
     }
 }
 
@@ -99,9 +85,11 @@ pub(crate) fn read<M: Decodable>(
     version: i16,
     mut body: Bytes,
 ) -> Result<M, Garbage> {
-    check(shape, version, &body)?;
-    let message = M::decode(&mut body, version);
-    message.map_err(|error| Garbage(error.to_string()))
+    match shape.check(&body, version) {
+        Ok(size) if size.elements > ELEMENTS_MAX => garbage("too many elements"),
+        Ok(_) => M::decode(&mut body, version).map_err(|error| Garbage(error.to_string())),
+        Err(error) => Err(Garbage(error.to_string())),
+    }
 }
 
 /// The content of an ApiVersions response.
@@ -119,40 +107,33 @@ pub(crate) enum Versions {
 
 pub(crate) fn api_versions(version: i16, body: &[u8]) -> Result<Versions, Garbage> {
     // The response to an unsupported version has version 0.
-    let unsupported = body.starts_with(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
-    let version = if unsupported { 0 } else { version };
+    let is_unsupported = body.starts_with(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
+    let version = if is_unsupported { 0 } else { version };
     let body = Bytes::copy_from_slice(body);
     let response: m::ApiVersionsResponse = read(&shapes::API_VERSIONS_RESPONSE, version, body)?;
-    if unsupported {
-        let own = response
-            .api_keys
-            .iter()
-            .find(|api| api.api_key == apis::API_VERSIONS.key);
+
+    let mut served = response.api_keys.iter();
+    if is_unsupported {
+        let own = served.find(|api| api.api_key == apis::API_VERSIONS.key);
         return Ok(Versions::Lower(own.map_or(0, |api| api.max_version)));
     }
     if response.error_code != 0 {
         let code = ErrorCode::of(response.error_code);
         return Err(Garbage(format!("ApiVersions failed with {code}")));
     }
-    let kraft = response
-        .supported_features
-        .iter()
-        .find(|feature| feature.name.as_str() == KRAFT_VERSION)
-        .and_then(|feature| {
-            let min = u16::try_from(feature.min_version).ok()?;
-            let max = u16::try_from(feature.max_version).ok()?;
-            Some((min, max))
-        });
-    let ranges = response.api_keys.iter();
-    Ok(Versions::Known {
-        ranges: ranges
-            .map(|api| (api.api_key, api.min_version, api.max_version))
-            .collect(),
-        kraft,
-    })
+
+    let ranges = Vec::from_iter(served.map(|api| (api.api_key, api.min_version, api.max_version)));
+    let mut features = response.supported_features.iter();
+    let kraft_feature = features.find(|feature| feature.name.as_str() == KRAFT_VERSION);
+    let kraft = kraft_feature.and_then(|feature| {
+        let min = u16::try_from(feature.min_version).ok()?;
+        let max = u16::try_from(feature.max_version).ok()?;
+        Some((min, max))
+    });
+    Ok(Versions::Known { ranges, kraft })
 }
 
-fn top(code: i16) -> Option<RaftError> {
+fn top_level_error(code: i16) -> Option<RaftError> {
     (code != 0).then(|| RaftError::Top(ErrorCode::of(code)))
 }
 
@@ -198,106 +179,70 @@ macro_rules! nodes {
     };
 }
 
-/// The partition of a response, which must be the metadata partition.
-macro_rules! partition {
-    ($message:ident) => {
-        only($message.topics)
-            .filter(|topic| topic.topic_name.as_str() == METADATA_TOPIC)
-            .and_then(|topic| only(topic.partitions))
-            .filter(|partition| partition.partition_index == 0)
-            .ok_or_else(not_the_partition)
-    };
-}
-
 fn not_the_partition() -> Garbage {
     Garbage("it does not name exactly the metadata partition".to_owned())
 }
 
-fn vote(message: m::VoteResponse) -> Result<PeerAnswer, Garbage> {
-    let response = match top(message.error_code) {
-        Some(error) => raft::VoteResponse {
+fn vote(version: i16, body: Bytes) -> Result<raft::VoteResponse, Garbage> {
+    let message: m::VoteResponse = read(&shapes::VOTE_RESPONSE, version, body)?;
+    let local_status = local_status::from_fields(&message.unknown_tagged_fields);
+    if let Some(error) = top_level_error(message.error_code) {
+        return Ok(raft::VoteResponse {
             error,
             hint: LeaderHint::default(),
             granted: false,
-            local_status: local_status::from_fields(&message.unknown_tagged_fields),
-        },
-        None => {
-            let partition = partition!(message)?;
-            raft::VoteResponse {
-                error: partition_error(partition.error_code),
-                hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
-                granted: partition.vote_granted,
-                local_status: local_status::from_fields(&message.unknown_tagged_fields),
-            }
-        }
-    };
-    Ok(PeerAnswer::Raft(Response::Vote(response)))
+            local_status,
+        });
+    }
+
+    let partition = metadata_partition!(message.topics).ok_or_else(not_the_partition)?;
+    Ok(raft::VoteResponse {
+        error: partition_error(partition.error_code),
+        hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
+        granted: partition.vote_granted,
+        local_status,
+    })
 }
 
-/// Converts a response to BeginQuorumEpoch or EndQuorumEpoch. Both have the same fields.
-macro_rules! simple {
-    ($message:ident) => {
-        match top($message.error_code) {
-            Some(error) => raft::SimpleResponse {
-                local_status: local_status::from_fields(&$message.unknown_tagged_fields),
-                ..raft::SimpleResponse::new(error, LeaderHint::default())
-            },
-            None => {
-                let partition = partition!($message)?;
-                let own = local_status::from_fields(&$message.unknown_tagged_fields);
-                raft::SimpleResponse {
-                    error: partition_error(partition.error_code),
-                    hint: hint(
-                        partition.leader_id,
-                        partition.leader_epoch,
-                        nodes!($message),
-                    ),
-                    is_replicating: own.is_none()
-                        && local_status::is_marked(&$message.unknown_tagged_fields),
-                    local_status: own,
-                }
-            }
-        }
-    };
-}
+/// Decodes a response to BeginQuorumEpoch or EndQuorumEpoch. They have the same bytes in all
+/// versions.
+fn quorum_epoch(version: i16, body: Bytes) -> Result<raft::SimpleResponse, Garbage> {
+    let message: m::BeginQuorumEpochResponse = read(&shapes::QUORUM_EPOCH_RESPONSE, version, body)?;
+    let fields = &message.unknown_tagged_fields;
+    let local_status = local_status::from_fields(fields);
+    if let Some(error) = top_level_error(message.error_code) {
+        return Ok(raft::SimpleResponse {
+            local_status,
+            ..raft::SimpleResponse::new(error, LeaderHint::default())
+        });
+    }
 
-fn begin(message: m::BeginQuorumEpochResponse) -> Result<PeerAnswer, Garbage> {
-    let response = simple!(message);
-    Ok(PeerAnswer::Raft(Response::BeginQuorumEpoch(response)))
-}
-
-fn end(message: m::EndQuorumEpochResponse) -> Result<PeerAnswer, Garbage> {
-    let response = simple!(message);
-    Ok(PeerAnswer::Raft(Response::EndQuorumEpoch(response)))
+    let partition = metadata_partition!(message.topics).ok_or_else(not_the_partition)?;
+    Ok(raft::SimpleResponse {
+        error: partition_error(partition.error_code),
+        hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
+        // The tag has either a status, or no value as the mark of a follower that replicates.
+        is_replicating: local_status.is_none() && local_status::is_marked(fields),
+        local_status,
+    })
 }
 
 /// An offset with its epoch; both may be missing (-1).
 fn position(offset: i64, epoch: i32) -> Result<Option<OffsetAndEpoch>, Garbage> {
     match (offset >= 0, epoch >= 0) {
-        (true, true) => Ok(Some(OffsetAndEpoch {
-            offset: Offset(offset),
-            epoch: Epoch(epoch),
-        })),
+        (true, true) => Ok(Some(offset_and_epoch(offset, epoch))),
         (false, false) => Ok(None),
         _ => garbage("an offset without an epoch, or an epoch without an offset"),
     }
 }
 
-fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
-    if let Some(error) = top(message.error_code) {
-        return Ok(PeerAnswer::Raft(Response::Fetch(raft::FetchResponse {
-            error,
-            hint: LeaderHint::default(),
-            high_watermark: -1,
-            log_start: Offset::ZERO,
-            diverging: None,
-            snapshot: None,
-            records: Bytes::new(),
-            leader: raft::LeaderNote::default(),
-        })));
+fn fetch(version: i16, body: Bytes) -> Result<raft::FetchResponse, Garbage> {
+    let message: m::FetchResponse = read(&shapes::FETCH_RESPONSE, version, body)?;
+    if let Some(error) = top_level_error(message.error_code) {
+        let hint = LeaderHint::default();
+        return Ok(raft::FetchResponse::empty(error, hint, Offset::ZERO));
     }
 
-    let nodes = message.node_endpoints;
     let partition = only(message.responses)
         .filter(|topic| topic.topic_id == METADATA_TOPIC_ID)
         .and_then(|topic| only(topic.partitions))
@@ -305,9 +250,8 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
         .ok_or_else(not_the_partition)?;
 
     let leader = partition.current_leader;
-    let nodes = nodes
-        .iter()
-        .map(|node| (node.node_id, node.host.as_str(), node.port));
+    let nodes = message.node_endpoints.iter();
+    let nodes = nodes.map(|node| (node.node_id, node.host.as_str(), node.port));
     let diverging = partition.diverging_epoch;
     let snapshot = partition.snapshot_id;
     let error = partition_error(partition.error_code);
@@ -317,7 +261,7 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
         None
     };
 
-    let response = raft::FetchResponse {
+    Ok(raft::FetchResponse {
         error,
         hint: hint(leader.leader_id, leader.leader_epoch, nodes),
         high_watermark: partition.high_watermark,
@@ -326,30 +270,23 @@ fn fetch(message: m::FetchResponse) -> Result<PeerAnswer, Garbage> {
         snapshot: position(snapshot.end_offset, snapshot.epoch)?,
         records: records.unwrap_or_default(),
         leader: local_status::note_from_fields(&message.unknown_tagged_fields),
-    };
-    Ok(PeerAnswer::Raft(Response::Fetch(response)))
+    })
 }
 
-fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garbage> {
-    if let Some(error) = top(message.error_code) {
-        let response = raft::FetchSnapshotResponse {
+fn fetch_snapshot(version: i16, body: Bytes) -> Result<raft::FetchSnapshotResponse, Garbage> {
+    let message: m::FetchSnapshotResponse = read(&shapes::FETCH_SNAPSHOT_RESPONSE, version, body)?;
+    if let Some(error) = top_level_error(message.error_code) {
+        return Ok(raft::FetchSnapshotResponse {
             error,
             hint: LeaderHint::default(),
             id: OffsetAndEpoch::default(),
             slice: None,
-        };
-        return Ok(PeerAnswer::Raft(Response::FetchSnapshot(response)));
+        });
     }
 
-    let nodes = nodes!(message);
-    let topic = if message.topics.len() == 1 {
-        message.topics.first()
-    } else {
-        None
-    };
-    let partition = topic
-        .filter(|topic| topic.name.as_str() == METADATA_TOPIC && topic.partitions.len() == 1)
-        .and_then(|topic| topic.partitions.first())
+    let partition = only(message.topics)
+        .filter(|topic| topic.name.as_str() == METADATA_TOPIC)
+        .and_then(|topic| only(topic.partitions))
         .filter(|partition| partition.index == 0)
         .ok_or_else(not_the_partition)?;
 
@@ -363,20 +300,17 @@ fn fetch_snapshot(message: m::FetchSnapshotResponse) -> Result<PeerAnswer, Garba
 
     let id = &partition.snapshot_id;
     let error = partition_error(partition.error_code);
-    let response = raft::FetchSnapshotResponse {
-        error,
-        hint: hint(leader_id, leader.leader_epoch, nodes),
-        id: OffsetAndEpoch {
-            offset: Offset(id.end_offset),
-            epoch: Epoch(id.epoch),
-        },
-        slice: (error == RaftError::None).then(|| raft::SnapshotSlice {
-            size: partition.size,
-            position: partition.position,
-            bytes: partition.unaligned_records.clone(),
-        }),
+    let slice = raft::SnapshotSlice {
+        size: partition.size,
+        position: partition.position,
+        bytes: partition.unaligned_records,
     };
-    Ok(PeerAnswer::Raft(Response::FetchSnapshot(response)))
+    Ok(raft::FetchSnapshotResponse {
+        error,
+        hint: hint(leader_id, leader.leader_epoch, nodes!(message)),
+        id: offset_and_epoch(id.end_offset, id.epoch),
+        slice: (error == RaftError::None).then_some(slice),
+    })
 }
 
 /// Decodes a response to AddRaftVoter, RemoveRaftVoter or ControllerRegistration. They have the
@@ -390,49 +324,52 @@ fn change(body: Bytes) -> Result<raft::ChangeVoterResponse, Garbage> {
     })
 }
 
-fn update_voter(message: m::UpdateRaftVoterResponse) -> Result<PeerAnswer, Garbage> {
+fn update_voter(version: i16, body: Bytes) -> Result<raft::UpdateVoterResponse, Garbage> {
+    let message: m::UpdateRaftVoterResponse = read(&shapes::UPDATE_VOTER_RESPONSE, version, body)?;
     let leader = &message.current_leader;
     let node = (leader.leader_id, leader.host.as_str(), leader.port);
-    let response = raft::UpdateVoterResponse {
+    Ok(raft::UpdateVoterResponse {
         error: ErrorCode::of(message.error_code),
         hint: hint(leader.leader_id, leader.leader_epoch, [node]),
-    };
-    Ok(PeerAnswer::Raft(Response::UpdateVoter(response)))
+    })
 }
 
-/// Converts a DescribeQuorum response. With an error it has no leader and epoch, and it never has
+/// Decodes a DescribeQuorum response. With an error it has no leader and epoch, and it never has
 /// the versions of the voters.
-fn describe_quorum(
-    message: m::DescribeQuorumResponse,
-) -> Result<raft::DescribeQuorumResponse, Garbage> {
+fn describe_quorum(version: i16, body: Bytes) -> Result<raft::DescribeQuorumResponse, Garbage> {
+    use m::describe_quorum_response::{DescribeQuorumResponse, ReplicaState};
+
+    let message: DescribeQuorumResponse = read(&shapes::DESCRIBE_QUORUM_RESPONSE, version, body)?;
     let failed = |error| raft::DescribeQuorumResponse::failed(error, None, LeaderHint::default());
-    if let Some(error) = top(message.error_code) {
+    if let Some(error) = top_level_error(message.error_code) {
         return Ok(failed(error));
     }
-    let partition = partition!(message)?;
+
+    // A node that does not lead responds with an error, but still reports its local status.
+    let partition = metadata_partition!(message.topics).ok_or_else(not_the_partition)?;
     let mut response = failed(partition_error(partition.error_code));
     response.local_status = local_status::from_fields(&message.unknown_tagged_fields);
     if response.error != RaftError::None {
         return Ok(response);
     }
-    let replica = |it: &m::describe_quorum_response::ReplicaState| raft::ReplicaState {
-        key: ReplicaKey {
-            id: NodeId(it.replica_id.0),
-            directory: it.replica_directory_id,
-        },
-        log_end: it.log_end_offset,
-        last_fetch: it.last_fetch_timestamp,
-        last_caught_up: it.last_caught_up_timestamp,
+
+    let replica = |state: &ReplicaState| raft::ReplicaState {
+        key: replica_key(state.replica_id.0, state.replica_directory_id),
+        log_end: state.log_end_offset,
+        last_fetch: state.last_fetch_timestamp,
+        last_caught_up: state.last_caught_up_timestamp,
     };
     response.hint = hint(partition.leader_id, partition.leader_epoch, []);
     response.high_watermark = partition.high_watermark;
     response.voters = partition.current_voters.iter().map(replica).collect();
     response.observers = partition.observers.iter().map(replica).collect();
+
+    // A node has only its id here, so its directory comes from the list of voters.
     let nodes = message.nodes.iter().filter_map(|node| {
         let mut keys = response.voters.iter().map(|voter| voter.key);
-        let endpoints = node.listeners.iter().filter_map(|it| {
-            let (host, port) = endpoint(&it.host, it.port.into())?;
-            Some((it.name.to_string(), host, port))
+        let endpoints = node.listeners.iter().filter_map(|listener| {
+            let (host, port) = endpoint(&listener.host, listener.port.into())?;
+            Some((listener.name.to_string(), host, port))
         });
         Some(raft::VoterNode {
             key: keys.find(|key| key.id.0 == node.node_id.0)?,

@@ -1,4 +1,4 @@
-//! The parts of a node's own view that concern two histories.
+//! The parts of a node's local status that concern conflicting metadata logs.
 
 use kraftd_core::raft::LocalStatus;
 use kraftd_core::records::rpc;
@@ -43,17 +43,13 @@ pub(super) fn decode_birth(split: &rpc::ViewedSplit) -> Option<Timestamp> {
 }
 
 pub(super) fn encode_members(view: &LocalStatus) -> Vec<rpc::ViewedMember> {
-    Vec::from_iter(
-        view.members
-            .iter()
-            .flatten()
-            .map(|member| rpc::ViewedMember {
-                id: member.registration.broker.0,
-                incarnation_id: member.registration.incarnation,
-                is_heard: member.is_heard,
-                ..Default::default()
-            }),
-    )
+    let members = view.members.iter().flatten();
+    Vec::from_iter(members.map(|member| rpc::ViewedMember {
+        id: member.registration.broker.0,
+        incarnation_id: member.registration.incarnation,
+        is_heard: member.is_heard,
+        ..Default::default()
+    }))
 }
 
 pub(super) fn decode_members(view: &rpc::LocalStatus) -> Option<Vec<Member>> {

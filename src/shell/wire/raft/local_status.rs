@@ -11,14 +11,12 @@ use kraftd_core::raft::{
 };
 use kraftd_core::records::rpc;
 use kraftd_core::records::wire::{Reader, Wire as _};
-use kraftd_core::types::{
-    BrokerNote, Epoch, NodeId, NoteKind, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid,
-};
+use kraftd_core::types::{BrokerNote, Epoch, NodeId, NoteKind, Offset, Timestamp, Uuid};
 
-use super::{conflict, notes, report};
+use super::{conflict, notes, offset_and_epoch, replica_key, report};
 
 /// The tag of kraftd's tagged field: "kr" in ASCII. Kafka numbers its tags from 0.
-pub(super) const TAG: i32 = 0x6b72;
+const TAG: i32 = 0x6b72;
 /// The largest encoded status. It is enough for 200 voters with the longest host names, with all
 /// notes and refusals.
 const BYTES_MAX: usize = 128 * 1024;
@@ -36,10 +34,7 @@ pub(super) fn is_marked(fields: &BTreeMap<i32, Bytes>) -> bool {
 
 /// The tagged fields of a response with this view.
 pub(super) fn to_fields(view: Option<&LocalStatus>) -> BTreeMap<i32, Bytes> {
-    view.and_then(encode)
-        .map(|it| (TAG, it))
-        .into_iter()
-        .collect()
+    BTreeMap::from_iter(view.and_then(encode).map(|bytes| (TAG, bytes)))
 }
 
 /// The view in the tagged fields of a response.
@@ -95,14 +90,8 @@ pub(super) fn note_from_fields(fields: &BTreeMap<i32, Bytes>) -> LeaderNote {
 
 const fn proven_loss(held: &rpc::HeldReplica) -> ProvenLoss {
     ProvenLoss {
-        replica: ReplicaKey {
-            id: NodeId(held.id),
-            directory: held.directory_id,
-        },
-        log_end: OffsetAndEpoch {
-            offset: Offset(held.log_end),
-            epoch: Epoch(held.last_epoch),
-        },
+        replica: replica_key(held.id, held.directory_id),
+        log_end: offset_and_epoch(held.log_end, held.last_epoch),
         committed: Offset(held.committed),
         shared_end: Offset(held.shared_end),
     }
@@ -120,19 +109,27 @@ fn encode(view: &LocalStatus) -> Option<Bytes> {
             ..Default::default()
         }
     };
-    let voter = |it: &VoterView| node(it.key.id, it.key.directory, &it.endpoint, it.silent_ms);
-    let is_hold = |it: &&BrokerNote| it.kind() == NoteKind::Delayed;
-    let hold = |it: &BrokerNote| rpc::HeldBroker {
-        id: it.broker.0,
-        sentence: notes::encode(&it.note),
+    let voters = view.voters.iter().map(|voter| {
+        let key = voter.key;
+        node(key.id, key.directory, &voter.endpoint, voter.silent_ms)
+    });
+
+    // The notes about delayed shutdowns have a field of their own.
+    let is_hold = |noted: &&BrokerNote| noted.kind() == NoteKind::Delayed;
+    let holds = view.notes.iter().filter(is_hold);
+    let holds = holds.map(|noted| rpc::HeldBroker {
+        id: noted.broker.0,
+        sentence: notes::encode(&noted.note),
         ..Default::default()
-    };
-    let note = |it: &BrokerNote| rpc::NotedBroker {
-        id: it.broker.0,
-        kind: it.kind() as i8,
-        sentence: notes::encode(&it.note),
+    });
+    let others = view.notes.iter().filter(|noted| !is_hold(noted));
+    let others = others.map(|noted| rpc::NotedBroker {
+        id: noted.broker.0,
+        kind: noted.kind() as i8,
+        sentence: notes::encode(&noted.note),
         ..Default::default()
-    };
+    });
+
     let leader = view.hint.leader.unwrap_or(NodeId::NONE);
     let mut message = rpc::LocalStatus {
         cluster_id: view.cluster_id.clone(),
@@ -153,22 +150,20 @@ fn encode(view: &LocalStatus) -> Option<Bytes> {
         members: conflict::encode_members(view),
         readings: view.readings.clone(),
         wall_ms: view.wall.0,
-        voters: view.voters.iter().map(voter).collect(),
-        holds: view.notes.iter().filter(is_hold).map(hold).collect(),
-        notes: view
-            .notes
-            .iter()
-            .filter(|it| !is_hold(it))
-            .map(note)
-            .collect(),
+        voters: voters.collect(),
+        holds: holds.collect(),
+        notes: others.collect(),
         disk_overdue_ms: view.disk_overdue_ms.unwrap_or(0).cast_signed(),
         ..report::encode(view.report.clone())
     };
+
     let mut out = Vec::new();
     message.put(&mut out, VERSION).ok()?;
-    // A reader would drop the whole view.
+
+    // A reader would drop the whole status if it is too large, so it goes without the readings.
     if out.len() > BYTES_MAX {
-        (out, message.readings) = Default::default();
+        message.readings = Bytes::new();
+        out = Vec::new();
         message.put(&mut out, VERSION).ok()?;
     }
     Some(out.into())
@@ -183,20 +178,18 @@ pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
     let members = conflict::decode_members(&message);
 
     let node = |viewed: rpc::ViewedNode| VoterView {
-        key: ReplicaKey {
-            id: NodeId(viewed.id),
-            directory: viewed.directory_id,
-        },
+        key: replica_key(viewed.id, viewed.directory_id),
         endpoint: (!viewed.host.is_empty()).then_some((viewed.host, viewed.port)),
         silent_ms: (viewed.silent_ms >= 0).then_some(viewed.silent_ms),
     };
+    let leader = node(message.leader);
+
     let note = |id, kind, sentence| {
         Some(BrokerNote {
             broker: NodeId(id),
             note: notes::decode(kind, sentence)?,
         })
     };
-    let leader = node(message.leader);
     let holds = message.holds.into_iter();
     let holds = holds.filter_map(|hold| note(hold.id, NoteKind::Delayed, hold.sentence));
     let others = message.notes.into_iter().filter_map(|other| {
@@ -205,6 +198,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
     });
 
     let split = message.splits.first();
+    let overdue_ms = message.disk_overdue_ms;
     Some(LocalStatus {
         report,
         readings: message.readings,
@@ -236,9 +230,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
         wall: Timestamp(message.wall_ms),
         voters: message.voters.into_iter().map(node).collect(),
         notes: holds.chain(others).collect(),
-        disk_overdue_ms: u64::try_from(message.disk_overdue_ms)
-            .ok()
-            .filter(|ms| *ms > 0),
+        disk_overdue_ms: (overdue_ms > 0).then_some(overdue_ms.unsigned_abs()),
     })
 }
 

@@ -54,13 +54,11 @@ pub(super) fn decode(kind: NoteKind, text: String) -> Option<Note> {
         NoteKind::Sick => {
             let mut words = text.split(' ');
             let name = words.next()?;
-            let illness = Illness::ALL.into_iter().find(|known| known.name() == name);
-            Note::Sick {
-                illness: illness.unwrap_or(Illness::Unknown),
-                peers: words
-                    .map_while(|word| word.parse().ok().map(NodeId))
-                    .collect(),
-            }
+            let known = Illness::ALL.into_iter().find(|known| known.name() == name);
+            let illness = known.unwrap_or(Illness::Unknown);
+
+            let peers = Vec::from_iter(words.map_while(|word| word.parse().ok().map(NodeId)));
+            Note::Sick { illness, peers }
         }
         _ => Note::Plain(kind, text),
     })

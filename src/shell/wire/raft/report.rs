@@ -1,4 +1,4 @@
-//! The refusals, findings and protections in a node's own view.
+//! The refusals, findings and protections in a node's local status.
 
 use kraftd_core::records::rpc;
 use kraftd_core::types::protection::{Force, Protection, Standing};
@@ -9,54 +9,52 @@ use kraftd_core::types::{NodeId, Offset, Timestamp};
 
 /// Creates a status message in which only the fields of `report` are set.
 pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
-    let refusals = report.refusals.into_iter().map(|it| rpc::ViewedRefusal {
-        stage: it.attempt.stage as i8,
-        listener: it.attempt.listener,
-        address: it.attempt.address,
-        principal: it.attempt.principal,
-        node: it.attempt.node.unwrap_or(NodeId::NONE).0,
-        reason: it.attempt.reason,
-        count: it.count.cast_signed(),
-        first_ms: it.first.0,
-        last_ms: it.last.0,
-        goes_on: it.goes_on,
-        is_rest: it.is_rest,
+    let refusals = report.refusals.into_iter();
+    let refusals = refusals.map(|refusal| rpc::ViewedRefusal {
+        stage: refusal.attempt.stage as i8,
+        listener: refusal.attempt.listener,
+        address: refusal.attempt.address,
+        principal: refusal.attempt.principal,
+        node: refusal.attempt.node.unwrap_or(NodeId::NONE).0,
+        reason: refusal.attempt.reason,
+        count: refusal.count.cast_signed(),
+        first_ms: refusal.first.0,
+        last_ms: refusal.last.0,
+        goes_on: refusal.goes_on,
+        is_rest: refusal.is_rest,
         ..Default::default()
     });
-    let findings = report.findings.into_iter().map(|it| rpc::ViewedFinding {
-        check: it.check,
-        severity: it.severity,
-        text: it.text,
-        advice: it.advice,
+
+    let findings = report.findings.into_iter();
+    let findings = findings.map(|finding| rpc::ViewedFinding {
+        check: finding.check,
+        severity: finding.severity,
+        text: finding.text,
+        advice: finding.advice,
         ..Default::default()
     });
-    let protections = report
-        .protections
-        .into_iter()
-        .map(|standing| rpc::ViewedProtection {
-            name: standing.protection.name().to_owned(),
-            force: standing.force as i8,
-            reason: standing.reason,
-            remedy: standing.remedy,
-            ..Default::default()
-        });
-    let settings = report
-        .settings
-        .into_iter()
-        .map(|(key, value)| rpc::ViewedSetting {
-            key,
-            value,
-            ..Default::default()
-        });
+
+    let protections = report.protections.into_iter();
+    let protections = protections.map(|standing| rpc::ViewedProtection {
+        name: standing.protection.name().to_owned(),
+        force: standing.force as i8,
+        reason: standing.reason,
+        remedy: standing.remedy,
+        ..Default::default()
+    });
+
+    let settings = report.settings.into_iter();
+    let settings = settings.map(|(key, value)| rpc::ViewedSetting {
+        key,
+        value,
+        ..Default::default()
+    });
+
     rpc::LocalStatus {
         settings: settings.collect(),
         has_brokers: report.brokers.is_some(),
-        brokers: report
-            .brokers
-            .into_iter()
-            .flatten()
-            .map(|id| id.0)
-            .collect(),
+        brokers: report.brokers.iter().flatten().map(|id| id.0).collect(),
+        // 0 stands for an unknown uptime.
         uptime_ms: report.uptime_ms.map_or(0, |ms| ms.max(1).cast_signed()),
         is_stopping: report.is_stopping,
         kraftd_voters: report.kraftd_voters.iter().map(|id| id.0).collect(),
@@ -76,43 +74,43 @@ pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
 /// Reads the node's report from a status message. An unknown stage, from a later release, counts as
 /// the first stage.
 pub(super) fn decode(view: &rpc::LocalStatus) -> NodeReport {
-    let refusals = view.refusals.iter().cloned().map(|it| Refusal {
+    let stage = |number| Stage::ALL.into_iter().find(|stage| *stage as i8 == number);
+    let refusals = view.refusals.iter().cloned().map(|refusal| Refusal {
         controller: NodeId(view.node.id),
         attempt: Attempt {
-            stage: Stage::ALL
-                .into_iter()
-                .find(|own| *own as i8 == it.stage)
-                .unwrap_or_default(),
-            listener: it.listener,
-            address: it.address,
-            principal: it.principal,
-            node: (it.node >= 0).then_some(NodeId(it.node)),
-            reason: it.reason,
+            stage: stage(refusal.stage).unwrap_or_default(),
+            listener: refusal.listener,
+            address: refusal.address,
+            principal: refusal.principal,
+            node: (refusal.node >= 0).then_some(NodeId(refusal.node)),
+            reason: refusal.reason,
         },
-        count: it.count.cast_unsigned(),
-        first: Timestamp(it.first_ms),
-        last: Timestamp(it.last_ms),
-        goes_on: it.goes_on,
-        is_rest: it.is_rest,
+        count: refusal.count.cast_unsigned(),
+        first: Timestamp(refusal.first_ms),
+        last: Timestamp(refusal.last_ms),
+        goes_on: refusal.goes_on,
+        is_rest: refusal.is_rest,
     });
-    let findings = view.findings.iter().cloned().map(|it| OwnFinding {
-        check: it.check,
-        severity: it.severity,
-        text: it.text,
-        advice: it.advice,
+
+    let findings = view.findings.iter().cloned().map(|finding| OwnFinding {
+        check: finding.check,
+        severity: finding.severity,
+        text: finding.text,
+        advice: finding.advice,
     });
+
+    // A protection or a state that only a later release knows is left out.
     let protections = view.protections.iter().cloned().filter_map(|viewed| {
+        let mut protections = Protection::ALL.into_iter();
+        let mut forces = Force::ALL.into_iter();
         Some(Standing {
-            protection: Protection::ALL
-                .into_iter()
-                .find(|own| own.name() == viewed.name)?,
-            force: Force::ALL
-                .into_iter()
-                .find(|own| *own as i8 == viewed.force)?,
+            protection: protections.find(|known| known.name() == viewed.name)?,
+            force: forces.find(|known| *known as i8 == viewed.force)?,
             reason: viewed.reason,
             remedy: viewed.remedy,
         })
     });
+
     let settings = view.settings.iter().cloned();
     let brokers = view.brokers.iter().copied().map(NodeId);
     NodeReport {

@@ -1,5 +1,6 @@
 //! Encodes responses to raft requests.
 
+use kafka_protocol::messages::describe_quorum_response::{Listener, Node, ReplicaState};
 use kafka_protocol::messages::{self as m, BrokerId};
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::raft::{self, LeaderHint, RaftError, VoterNode};
@@ -23,7 +24,7 @@ const fn codes(error: RaftError) -> (i16, Option<i16>) {
     }
 }
 
-fn leader_id(hint: &LeaderHint) -> BrokerId {
+pub(super) fn leader_id(hint: &LeaderHint) -> BrokerId {
     BrokerId(hint.leader.unwrap_or(NodeId::NONE).0)
 }
 
@@ -36,23 +37,21 @@ fn endpoint(hint: &LeaderHint, version: i16, since: i16) -> Option<(BrokerId, St
     hint.leader.map(|id| (BrokerId(id.0), text(host), *port))
 }
 
-/// [`endpoint`] as a list of the message's own type; `port` converts the port.
-macro_rules! endpoints {
-    ($node:ident, $response:ident, $version:ident, $since:ident, $port:path) => {
-        endpoint(&$response.hint, $version, $since)
-            .map(|(id, host, port)| {
-                $node::default()
-                    .with_node_id(id)
-                    .with_host(host)
-                    .with_port($port(port))
-            })
-            .into_iter()
-            .collect()
+/// An [`endpoint`] as a list of `NodeEndpoint`. It is a macro because each message has its own type
+/// of that name, which the caller imports.
+macro_rules! node_endpoints {
+    ($endpoint:expr) => {
+        Vec::from_iter($endpoint.map(|(id, host, port)| {
+            NodeEndpoint::default()
+                .with_node_id(id)
+                .with_host(host)
+                .with_port(port.into())
+        }))
     };
 }
 
 pub(crate) fn fetch(response: &raft::FetchResponse, version: i16) -> m::FetchResponse {
-    use kafka_protocol::messages::fetch_response::{
+    use m::fetch_response::{
         EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
         SnapshotId,
     };
@@ -62,6 +61,7 @@ pub(crate) fn fetch(response: &raft::FetchResponse, version: i16) -> m::FetchRes
     let Some(code) = code else {
         return message;
     };
+
     let leader = LeaderIdAndEpoch::default()
         .with_leader_id(leader_id(&response.hint))
         .with_leader_epoch(response.hint.epoch.0);
@@ -84,15 +84,11 @@ pub(crate) fn fetch(response: &raft::FetchResponse, version: i16) -> m::FetchRes
     let topic = FetchableTopicResponse::default()
         .with_topic_id(METADATA_TOPIC_ID)
         .with_partitions(vec![partition]);
+
     message.responses = vec![topic];
     message.unknown_tagged_fields = local_status::note_to_fields(&response.leader);
-    message.node_endpoints = endpoints!(
-        NodeEndpoint,
-        response,
-        version,
-        FETCH_ENDPOINTS_SINCE,
-        i32::from
-    );
+    let endpoint = endpoint(&response.hint, version, FETCH_ENDPOINTS_SINCE);
+    message.node_endpoints = node_endpoints!(endpoint);
     message
 }
 
@@ -100,7 +96,7 @@ pub(crate) fn fetch_snapshot(
     response: &raft::FetchSnapshotResponse,
     version: i16,
 ) -> m::FetchSnapshotResponse {
-    use kafka_protocol::messages::fetch_snapshot_response::{
+    use m::fetch_snapshot_response::{
         LeaderIdAndEpoch, NodeEndpoint, PartitionSnapshot, SnapshotId, TopicSnapshot,
     };
 
@@ -109,6 +105,7 @@ pub(crate) fn fetch_snapshot(
     let Some(code) = code else {
         return message;
     };
+
     let id = SnapshotId::default()
         .with_end_offset(response.id.offset.0)
         .with_epoch(response.id.epoch.0);
@@ -126,14 +123,14 @@ pub(crate) fn fetch_snapshot(
     let topic = TopicSnapshot::default()
         .with_name(metadata_topic())
         .with_partitions(vec![partition]);
+
     message.topics = vec![topic];
-    message.node_endpoints =
-        endpoints!(NodeEndpoint, response, version, ENDPOINTS_SINCE, u16::from);
+    message.node_endpoints = node_endpoints!(endpoint(&response.hint, version, ENDPOINTS_SINCE));
     message
 }
 
 pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteResponse {
-    use kafka_protocol::messages::vote_response::{NodeEndpoint, PartitionData, TopicData};
+    use m::vote_response::{NodeEndpoint, PartitionData, TopicData};
 
     let (top, code) = codes(response.error);
     let mut message = m::VoteResponse::default().with_error_code(top);
@@ -141,6 +138,7 @@ pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteRespon
     let Some(code) = code else {
         return message;
     };
+
     let partition = PartitionData::default()
         .with_error_code(code)
         .with_leader_id(leader_id(&response.hint))
@@ -149,62 +147,51 @@ pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteRespon
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
         .with_partitions(vec![partition]);
+
     message.topics = vec![topic];
-    message.node_endpoints =
-        endpoints!(NodeEndpoint, response, version, ENDPOINTS_SINCE, u16::from);
+    message.node_endpoints = node_endpoints!(endpoint(&response.hint, version, ENDPOINTS_SINCE));
     message
 }
 
-macro_rules! simple_response {
-    ($name:ident, $message:ident, $module:ident) => {
-        pub(crate) fn $name(response: &raft::SimpleResponse, version: i16) -> m::$message {
-            use kafka_protocol::messages::$module::{NodeEndpoint, PartitionData, TopicData};
+/// Builds the response to BeginQuorumEpoch or EndQuorumEpoch. They have the same bytes in all
+/// versions.
+pub(crate) fn quorum_epoch(
+    response: &raft::SimpleResponse,
+    version: i16,
+) -> m::BeginQuorumEpochResponse {
+    use m::begin_quorum_epoch_response::{NodeEndpoint, PartitionData, TopicData};
 
-            let (top, code) = codes(response.error);
-            let mut message = m::$message::default().with_error_code(top);
-            // Older versions have no tagged fields.
-            if version >= ENDPOINTS_SINCE {
-                message.unknown_tagged_fields = if response.is_replicating {
-                    local_status::mark()
-                } else {
-                    local_status::to_fields(response.local_status.as_deref())
-                };
-            }
-            let Some(code) = code else {
-                return message;
-            };
-            let partition = PartitionData::default()
-                .with_error_code(code)
-                .with_leader_id(leader_id(&response.hint))
-                .with_leader_epoch(response.hint.epoch.0);
-            let topic = TopicData::default()
-                .with_topic_name(metadata_topic())
-                .with_partitions(vec![partition]);
-            message.topics = vec![topic];
-            message.node_endpoints =
-                endpoints!(NodeEndpoint, response, version, ENDPOINTS_SINCE, u16::from);
-            message
-        }
+    let (top, code) = codes(response.error);
+    let mut message = m::BeginQuorumEpochResponse::default().with_error_code(top);
+    // Version 0 has no tagged fields, and the encoder omits these there.
+    message.unknown_tagged_fields = if response.is_replicating {
+        local_status::mark()
+    } else {
+        local_status::to_fields(response.local_status.as_deref())
     };
-}
+    let Some(code) = code else {
+        return message;
+    };
 
-simple_response!(
-    begin_quorum_epoch,
-    BeginQuorumEpochResponse,
-    begin_quorum_epoch_response
-);
-simple_response!(
-    end_quorum_epoch,
-    EndQuorumEpochResponse,
-    end_quorum_epoch_response
-);
+    let partition = PartitionData::default()
+        .with_error_code(code)
+        .with_leader_id(leader_id(&response.hint))
+        .with_leader_epoch(response.hint.epoch.0);
+    let topic = TopicData::default()
+        .with_topic_name(metadata_topic())
+        .with_partitions(vec![partition]);
+
+    message.topics = vec![topic];
+    message.node_endpoints = node_endpoints!(endpoint(&response.hint, version, ENDPOINTS_SINCE));
+    message
+}
 
 /// Builds a DescribeQuorum response. With an error it has no leader, only codes and the message.
 pub(crate) fn describe_quorum(
     response: &raft::DescribeQuorumResponse,
     version: i16,
 ) -> m::DescribeQuorumResponse {
-    use kafka_protocol::messages::describe_quorum_response::{PartitionData, TopicData};
+    use m::describe_quorum_response::{PartitionData, TopicData};
 
     let (top, code) = codes(response.error);
     let failure = response.message.as_deref().map(text);
@@ -213,24 +200,22 @@ pub(crate) fn describe_quorum(
             .with_error_code(top)
             .with_error_message(failure);
     };
+
     let mut partition = PartitionData::default().with_error_code(code);
     if code == 0 {
-        let replicas = |list: &[raft::ReplicaState]| {
-            list.iter()
-                .map(|replica| replica_state(replica, version))
-                .collect()
-        };
+        let state = |replica| replica_state(replica, version);
         partition.leader_id = leader_id(&response.hint);
         partition.leader_epoch = response.hint.epoch.0;
         partition.high_watermark = response.high_watermark;
-        partition.current_voters = replicas(&response.voters);
-        partition.observers = replicas(&response.observers);
+        partition.current_voters = response.voters.iter().map(state).collect();
+        partition.observers = response.observers.iter().map(state).collect();
     } else {
         partition.error_message = failure;
     }
     let topic = TopicData::default()
         .with_topic_name(metadata_topic())
         .with_partitions(vec![partition]);
+
     let nodes = if version >= 2 && code == 0 {
         response.nodes.iter().map(quorum_node).collect()
     } else {
@@ -242,26 +227,21 @@ pub(crate) fn describe_quorum(
         .with_nodes(nodes)
 }
 
-fn replica_state(
-    replica: &raft::ReplicaState,
-    version: i16,
-) -> m::describe_quorum_response::ReplicaState {
-    let mut state = m::describe_quorum_response::ReplicaState::default()
+fn replica_state(replica: &raft::ReplicaState, version: i16) -> ReplicaState {
+    let mut state = ReplicaState::default()
         .with_replica_id(BrokerId(replica.key.id.0))
-        .with_log_end_offset(replica.log_end);
-    if version >= 1 {
-        state.last_fetch_timestamp = replica.last_fetch;
-        state.last_caught_up_timestamp = replica.last_caught_up;
-    }
+        .with_log_end_offset(replica.log_end)
+        .with_last_fetch_timestamp(replica.last_fetch)
+        .with_last_caught_up_timestamp(replica.last_caught_up);
+
+    // The encoder omits the timestamps from a version that lacks them, but would reject this field.
     if version >= 2 {
         state.replica_directory_id = replica.key.directory;
     }
     state
 }
 
-fn quorum_node(voter: &VoterNode) -> m::describe_quorum_response::Node {
-    use kafka_protocol::messages::describe_quorum_response::{Listener, Node};
-
+fn quorum_node(voter: &VoterNode) -> Node {
     let listeners = voter.endpoints.iter().map(|(name, host, port)| {
         Listener::default()
             .with_name(text(name))

@@ -200,11 +200,16 @@ fn responses_to_epochs_are_encoded_in_every_version() {
         local_status: None,
     };
     for version in 0..=1 {
-        let begin = received(&responses::begin_quorum_epoch(&response, version), version);
+        let begin = received(&responses::quorum_epoch(&response, version), version);
         let is_marked = local_status::is_marked(&begin.unknown_tagged_fields);
         assert_eq!(is_marked, version >= 1);
         assert_eq!(begin.topics[0].partitions[0].error_code, 74);
-        let end = received(&responses::end_quorum_epoch(&response, version), version);
+
+        // The same bytes are the response to EndQuorumEpoch.
+        let mut bytes = bytes::BytesMut::new();
+        let message = responses::quorum_epoch(&response, version);
+        message.encode(&mut bytes, version).unwrap();
+        let end = m::EndQuorumEpochResponse::decode(&mut bytes, version).unwrap();
         assert_eq!(end.topics[0].partitions[0].leader_epoch, 4);
         assert_eq!(end.node_endpoints.len(), usize::from(version >= 1));
     }
