@@ -231,11 +231,11 @@ pub(crate) static TABLE: &[Api] = &[
     local!(18 ApiVersions 0-5 API_VERSIONS, Permission::None, m::ApiVersionsRequest),
     controller!(19 CreateTopics 2-7 CREATE_TOPICS, PER_RESOURCE, m::CreateTopicsRequest)
         .forwardable()
-    .with_versions_of_kafka_3()
+        .with_versions_of_kafka_3()
         .items_max(RECORD_ITEMS_MAX),
     controller!(20 DeleteTopics 1-6 DELETE_TOPICS, PER_RESOURCE, m::DeleteTopicsRequest)
         .forwardable()
-    .with_versions_of_kafka_3()
+        .with_versions_of_kafka_3()
         .items_max(RECORD_ITEMS_MAX),
     api!(29 DescribeAcls 1-3 DESCRIBE_ACLS, DESCRIBE, |request: m::DescribeAclsRequest, _meta| {
         acls::check_described(&request)?;
@@ -295,7 +295,7 @@ pub(crate) static TABLE: &[Api] = &[
     .blocking(),
     api!(49 AlterClientQuotas 0-1 ALTER_CLIENT_QUOTAS, Permission::Cluster(Operation::AlterConfigs),
     |body: m::AlterClientQuotasRequest, meta| {
-        let unknown_hosts = hosts::invalid_addresses(&body);
+        let unknown_hosts = hosts::names(&body, hosts::Form::InvalidAddress);
         let request = AlterClientQuotas { body, unknown_hosts };
         Ok(Call::controller(controller::Request::AlterClientQuotas(request), meta))
     })

@@ -53,6 +53,7 @@ fn principal(bytes: &Bytes) -> Result<Principal, ShapeFault> {
     }
     let checked = PRINCIPAL.check(&bytes[cursor.position()..], PRINCIPAL_VERSION);
     checked.map_err(|error| error.fault)?;
+
     Ok(Principal {
         kind: cursor.compact_string()?.unwrap_or_default(),
         name: cursor.compact_string()?.unwrap_or_default(),
@@ -65,14 +66,16 @@ fn principal(bytes: &Bytes) -> Result<Principal, ShapeFault> {
 /// # Errors
 /// The error code of the envelope's response.
 pub(crate) fn open(envelope: EnvelopeRequest) -> Result<Forwarded, ErrorCode> {
-    let bytes = envelope.request_principal.as_ref();
-    let principal = bytes
-        .and_then(|bytes| principal(bytes).ok())
-        .ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    let encoded = envelope.request_principal;
+    let principal = encoded.and_then(|bytes| principal(&bytes).ok());
+    let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let address = client_address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
+
     let mut body = envelope.request_data;
     let invalid = |_| ErrorCode::UnsupportedVersion;
     let header = HeaderStart::parse(&mut body).map_err(invalid)?;
+
+    // Kafka knows more APIs than a controller serves, and none of the others may be forwarded.
     let Some(api) = api_table::find(header.api_key) else {
         return Err(match ApiKey::try_from(header.api_key) {
             Ok(_) => ErrorCode::InvalidRequest,
@@ -81,12 +84,14 @@ pub(crate) fn open(envelope: EnvelopeRequest) -> Result<Forwarded, ErrorCode> {
     };
     let version = header.version;
     let client_id = parse_header_rest(&mut body, api.is_flexible(version)).map_err(invalid)?;
+
     if !api.is_forwardable {
         return Err(ErrorCode::InvalidRequest);
     }
     if !api.serves(version) {
         return Err(ErrorCode::UnsupportedVersion);
     }
+
     let checked = api.check(&body, version);
     let checked = checked.map_err(|_| ErrorCode::UnsupportedVersion)?;
     Ok(Forwarded {

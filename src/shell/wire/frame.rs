@@ -17,36 +17,25 @@ pub(crate) const API_VERSIONS_KEY: i16 = 18;
 const RESPONSE_BYTES: usize = 2048;
 
 /// Why the first bytes of a frame are invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameFault {
+    #[error("frame length {0}")]
     NegativeLength(i32),
-    TooLarge {
-        length: usize,
-        bytes_max: usize,
-    },
+    #[error("frame of {length} bytes, above the limit of {bytes_max}")]
+    TooLarge { length: usize, bytes_max: usize },
     /// The frame's length is less than that of a request header.
+    #[error("frame of {0} bytes, too short for a header")]
     TooShort(usize),
     /// The client speaks TLS to a plaintext listener.
+    #[error("TLS handshake on a plaintext listener")]
     TlsHello,
+    #[error("HTTP request on a Kafka listener")]
     Http,
-}
-
-impl std::fmt::Display for FrameFault {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NegativeLength(length) => write!(f, "frame length {length}"),
-            Self::TooLarge { length, bytes_max } => {
-                write!(f, "frame of {length} bytes, above the limit of {bytes_max}")
-            }
-            Self::TooShort(length) => write!(f, "frame of {length} bytes, too short for a header"),
-            Self::TlsHello => f.write_str("TLS handshake on a plaintext listener"),
-            Self::Http => f.write_str("HTTP request on a Kafka listener"),
-        }
-    }
 }
 
 /// The length of the request at the start of `bytes`; `None` while the length is incomplete.
 pub(crate) fn request_length(bytes: &[u8], bytes_max: usize) -> Result<Option<usize>, FrameFault> {
+    // The first bytes of another protocol would pass as a large length.
     match bytes.first_chunk() {
         Some([0x16, 0x03, 0..=4, _]) => return Err(FrameFault::TlsHello),
         Some(b"GET " | b"POST" | b"HEAD" | b"PUT " | b"OPTI" | b"CONN") => {
@@ -54,6 +43,7 @@ pub(crate) fn request_length(bytes: &[u8], bytes_max: usize) -> Result<Option<us
         }
         _ => {}
     }
+
     match frame_length(bytes, bytes_max)? {
         Some(length) if length < HEADER_BYTES_MIN => Err(FrameFault::TooShort(length)),
         length => Ok(length),
@@ -65,6 +55,7 @@ pub(crate) fn frame_length(bytes: &[u8], bytes_max: usize) -> Result<Option<usiz
     let Some(prefix) = bytes.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
     };
+
     let length = i32::from_be_bytes(*prefix);
     match usize::try_from(length) {
         Ok(length) if length <= bytes_max => Ok(Some(length)),
@@ -111,6 +102,7 @@ pub(crate) fn parse_header_rest(
             Some(text.map_err(|_| ShapeFault::NotUtf8)?.to_owned())
         }
     };
+
     if flexible {
         cursor.skip_tagged_fields()?;
     }

@@ -17,17 +17,18 @@ use super::raft::{client_requests, client_responses};
 pub fn request(mut bytes: Bytes, settings: &Settings) -> bool {
     let _ = frame::request_length(&bytes, usize::MAX);
     let mut read = || {
-        let HeaderStart {
-            api_key, version, ..
-        } = HeaderStart::parse(&mut bytes).ok()?;
-        let api = api_table::find(api_key).filter(|it| it.serves(version))?;
+        let header = HeaderStart::parse(&mut bytes).ok()?;
+        let version = header.version;
+        let api = api_table::find(header.api_key).filter(|api| api.serves(version))?;
         frame::parse_header_rest(&mut bytes, api.is_flexible(version)).ok()?;
+
         if api.is_envelope() {
             envelope::inner_bytes(&bytes);
         }
         let Some(body) = api.check(&bytes, version).ok()? else {
             return api.shape.first_items(&bytes, version).ok().map(drop);
         };
+
         if let Call::Local(Local::Envelope(envelope)) = decode(api, version, body, settings)? {
             let inner = envelope::open(envelope).ok()?.request;
             decode(inner.api, inner.version, inner.checked?, settings)?;
@@ -47,6 +48,7 @@ fn decode(api: &Api, version: i16, body: CheckedBody, settings: &Settings) -> Op
         listener: Arc::from("CONTROLLER"),
         context: Context::default(),
     };
+
     let call = (api.decode)(body.clone(), &meta).ok()?;
     let _ = api.reject(body, version, &ErrorCode::InvalidRequest.into());
     Some(call)
@@ -56,6 +58,6 @@ fn decode(api: &Api, version: i16, body: CheckedBody, settings: &Settings) -> Op
 #[must_use]
 pub fn response(key: i16, version: i16, body: Bytes) -> bool {
     let mut apis = client_requests::APIS.into_iter();
-    let api = apis.find(|it| it.key == key && (it.min..=it.max).contains(&version));
+    let api = apis.find(|api| api.key == key && (api.min..=api.max).contains(&version));
     api.is_some_and(|api| client_responses::decode(api, version, body).is_ok())
 }

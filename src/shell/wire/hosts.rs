@@ -29,11 +29,13 @@ pub(crate) fn form(name: &str) -> Form {
     if name.contains(':') {
         return v6(name);
     }
+
     // The system's resolver accepts numbers in this form, Java does not.
     let is_hex = |c: char| c.is_ascii_hexdigit() || ".x".contains(c);
     if name.starts_with("0x") && name.chars().all(is_hex) {
         return Form::InvalidAddress;
     }
+
     match name.parse::<Ipv4Addr>() {
         Ok(_) => Form::Address,
         Err(_) => Form::Name,
@@ -49,11 +51,6 @@ pub(crate) fn names(request: &AlterClientQuotasRequest, wanted: Form) -> BTreeSe
         .filter(|name| !name.is_empty() && form(name) == wanted)
         .map(ToString::to_string)
         .collect()
-}
-
-/// Names that are rejected without a lookup.
-pub(crate) fn invalid_addresses(request: &AlterClientQuotasRequest) -> BTreeSet<String> {
-    names(request, Form::InvalidAddress)
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOff
         Edge::End => (DEBUGGING_REPLICA, LATEST),
         Edge::HighWatermark | Edge::Stable => (CONSUMER, LATEST),
     };
+
     let times = Vec::from_iter(batch.iter().map(|partition| (partition, timestamp)));
     list_by_time(&times)
         .with_replica_id(replica)
@@ -68,6 +69,7 @@ pub(crate) fn list_by_time(times: &[(&QueriedPartition, i64)]) -> m::ListOffsets
             .with_current_leader_epoch(queried.leader_epoch)
             .with_timestamp(*timestamp)
     };
+
     let topics = times.chunk_by(|(one, _), (other, _)| one.topic == other.topic);
     let topics = topics.map(|all| {
         let (first, _) = all[0];
@@ -75,6 +77,7 @@ pub(crate) fn list_by_time(times: &[(&QueriedPartition, i64)]) -> m::ListOffsets
             .with_name(TopicName(StrBytes::from_string(first.topic.to_string())))
             .with_partitions(all.iter().map(partition).collect())
     });
+
     m::ListOffsetsRequest::default()
         .with_replica_id(DEBUGGING_REPLICA)
         .with_topics(topics.collect())
@@ -88,18 +91,20 @@ pub(crate) fn listed<'a>(
 ) -> Vec<Result<Option<Listed>, NoLogEnd>> {
     let mut found = HashMap::with_capacity(batch.len());
     for topic in &response.topics {
-        let partitions = topic.partitions.iter();
-        found.extend(partitions.map(|it| ((topic.name.as_str(), it.partition_index), it)));
+        for listed in &topic.partitions {
+            found.insert((topic.name.as_str(), listed.partition_index), listed);
+        }
     }
+
     let read = |partition: &QueriedPartition| {
-        let it = found.get(&(&*partition.topic, partition.index.0));
-        let it = it.ok_or(NoLogEnd::Unavailable)?;
-        match ErrorCode::of(it.error_code) {
-            ErrorCode::None if it.offset >= 0 => Ok(Some(Listed {
-                offset: it.offset,
-                epoch: Some(it.leader_epoch).filter(|epoch| *epoch >= 0),
+        let listed = found.get(&(&*partition.topic, partition.index.0));
+        let listed = listed.ok_or(NoLogEnd::Unavailable)?;
+        match ErrorCode::of(listed.error_code) {
+            ErrorCode::None if listed.offset >= 0 => Ok(Some(Listed {
+                offset: listed.offset,
+                epoch: (listed.leader_epoch >= 0).then_some(listed.leader_epoch),
             })),
-            ErrorCode::None if it.offset == NO_OFFSET => Ok(None),
+            ErrorCode::None if listed.offset == NO_OFFSET => Ok(None),
             code => Err(reason(code)),
         }
     };
@@ -127,17 +132,11 @@ pub(crate) fn sizes(
     }
 
     let mut found = HashMap::with_capacity(partitions.len());
-    for topic in response
-        .results
-        .iter()
-        .flat_map(|directory| &directory.topics)
-    {
+    for topic in response.results.iter().flat_map(|dir| &dir.topics) {
         // A future log is the incomplete copy of a replica that moves to another directory.
         for log in topic.partitions.iter().filter(|log| !log.is_future_key) {
-            found.insert(
-                (topic.name.as_str(), log.partition_index),
-                log.partition_size,
-            );
+            let key = (topic.name.as_str(), log.partition_index);
+            found.insert(key, log.partition_size);
         }
     }
 
@@ -152,19 +151,22 @@ pub(crate) fn sizes(
 /// Fetches as a consumer that has read each epoch far beyond its end. The broker corrects that
 /// with the true end (KIP-595), instead of returning messages.
 pub(crate) fn fetch(epochs: &[(&QueriedPartition, i32)]) -> m::FetchRequest {
-    let partition = |(it, epoch): &(&QueriedPartition, i32)| {
+    let partition = |(queried, epoch): &(&QueriedPartition, i32)| {
         FetchPartition::default()
-            .with_partition(it.index.0)
-            .with_current_leader_epoch(it.leader_epoch)
+            .with_partition(queried.index.0)
+            .with_current_leader_epoch(queried.leader_epoch)
             .with_fetch_offset(i64::MAX)
             .with_last_fetched_epoch(*epoch)
     };
-    let topics = epochs.chunk_by(|a, b| a.0.topic_id == b.0.topic_id);
+
+    let topics = epochs.chunk_by(|(one, _), (other, _)| one.topic_id == other.topic_id);
     let topics = topics.map(|all| {
+        let (first, _) = all[0];
         FetchTopic::default()
-            .with_topic_id(all[0].0.topic_id)
+            .with_topic_id(first.topic_id)
             .with_partitions(all.iter().map(partition).collect())
     });
+
     m::FetchRequest::default()
         .with_max_bytes(0)
         .with_session_epoch(NO_SESSION)

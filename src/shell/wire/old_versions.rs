@@ -60,8 +60,10 @@ pub(crate) fn upgrade_request(
 /// The body of a response in an old `version`, from the body in the library's oldest version.
 pub(crate) fn downgrade_response(api: &Api, version: i16, body: Bytes) -> anyhow::Result<BytesMut> {
     let mut copier = Copier::new(body);
+
     match ApiKey::try_from(api.key) {
         Ok(ApiKey::CreateTopics) if version == 0 => {
+            // Each topic keeps its name and its error code.
             let _throttle_time = copier.take(INT32_BYTES)?;
             for _ in 0..copier.copy_count()? {
                 copier.copy_string()?;
@@ -88,6 +90,7 @@ pub(crate) fn downgrade_response(api: &Api, version: i16, body: Bytes) -> anyhow
         }
         _ => copier.copy_rest(),
     }
+
     Ok(copier.output)
 }
 

@@ -140,6 +140,7 @@ impl Reject for m::DeleteTopicsRequest {
                 .with_error_code(error.code.code())
                 .with_error_message(None)
         };
+
         let by_name = self.topic_names.into_iter().map(|name| result(Some(name)));
         let topics = self.topics.into_iter();
         let topics = topics.map(|topic| result(topic.name).with_topic_id(topic.topic_id));
@@ -158,17 +159,17 @@ impl Reject for m::ElectLeadersRequest {
                 .with_error_code(error.code.code())
                 .with_error_message(message.clone())
         };
+
         let results = self.topic_partitions.into_iter().flatten().map(|topic| {
             ReplicaElectionResult::default()
                 .with_topic(topic.topic)
                 .with_partition_result(topic.partitions.into_iter().map(partition).collect())
         });
-        let response =
-            m::ElectLeadersResponse::default().with_replica_election_results(results.collect());
-        match version {
-            0 => response,
-            _ => response.with_error_code(error.code.code()),
-        }
+
+        // Version 0 has no error code at the top level.
+        m::ElectLeadersResponse::default()
+            .with_error_code(if version == 0 { 0 } else { error.code.code() })
+            .with_replica_election_results(results.collect())
     }
 }
 
@@ -184,11 +185,13 @@ impl Reject for m::AlterPartitionReassignmentsRequest {
                 .with_error_code(error.code.code())
                 .with_error_message(message.clone())
         };
+
         let responses = self.topics.into_iter().map(|topic| {
             response::ReassignableTopicResponse::default()
                 .with_name(topic.name)
                 .with_partitions(topic.partitions.into_iter().map(partition).collect())
         });
+
         m::AlterPartitionReassignmentsResponse::default()
             .with_error_code(error.code.code())
             .with_error_message(message.clone())
@@ -207,6 +210,7 @@ impl Reject for m::ListPartitionReassignmentsRequest {
                 .with_name(topic.name)
                 .with_partitions(topic.partition_indexes.into_iter().map(partition).collect())
         });
+
         m::ListPartitionReassignmentsResponse::default()
             .with_error_code(error.code.code())
             .with_error_message(message(error))
@@ -225,6 +229,7 @@ impl Reject for m::AlterClientQuotasRequest {
             }
             _ => message(error),
         };
+
         let entries = self.entries.into_iter().map(|entry| {
             let parts = entry.entity.into_iter().map(|part| {
                 response::EntityData::default()
@@ -249,6 +254,7 @@ impl Reject for m::AlterUserScramCredentialsRequest {
         let upserted = self.upsertions.into_iter().map(|upsertion| upsertion.name);
         // As in Java: each user once, in order.
         let users: BTreeSet<StrBytes> = deleted.chain(upserted).collect();
+
         let results = users.into_iter().map(|user| {
             AlterUserScramCredentialsResult::default()
                 .with_user(user)
@@ -268,6 +274,7 @@ impl Reject for m::DescribeUserScramCredentialsRequest {
             .with_error_code(error.code.code())
             .with_error_message(message(error));
         let results = vec![result; self.users.map_or(0, |users| users.len())];
+
         m::DescribeUserScramCredentialsResponse::default()
             .with_error_code(error.code.code())
             .with_error_message(message(error))

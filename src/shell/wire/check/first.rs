@@ -8,7 +8,7 @@ impl Shape {
     /// elements, or after tagged fields, gets a default: zero, empty or null. The rest of the body
     /// is not read.
     pub(crate) fn first_items(&self, body: &[u8], version: i16) -> Result<Vec<u8>, ShapeFault> {
-        let mut copy = Copy {
+        let mut copy = FirstItems {
             walk: self.walk(version),
             cursor: Cursor::new(body),
             is_lost: false,
@@ -19,7 +19,8 @@ impl Shape {
     }
 }
 
-struct Copy<'a> {
+/// Copies a body without the later elements of its arrays.
+struct FirstItems<'a> {
     walk: Walk,
     cursor: Cursor<'a>,
     /// Elements were skipped, so the start of the next value is unknown.
@@ -27,29 +28,30 @@ struct Copy<'a> {
     out: Vec<u8>,
 }
 
-impl Copy<'_> {
+impl FirstItems<'_> {
     fn fields(&mut self, fields: &[Field]) -> Result<(), ShapeFault> {
         for field in fields {
             if field.exists_in(self.walk.version) && field.tag.is_none() {
                 self.value(field.kind, field.nullable)?;
             }
         }
+
         if self.walk.flexible {
             // No rejection depends on a tagged field.
-            self.is_lost = self.is_lost || self.cursor.varint()? > 0;
+            self.is_lost = self.is_lost || self.cursor.rest.uvarint()? > 0;
             self.out.push(0);
         }
         Ok(())
     }
 
-    fn value(&mut self, kind: Kind, null: bool) -> Result<(), ShapeFault> {
+    fn value(&mut self, kind: Kind, nullable: bool) -> Result<(), ShapeFault> {
         match kind {
             Kind::Struct(fields) => return self.fields(fields),
             Kind::Array(element) => {
                 let count = if self.is_lost {
-                    (!null).then_some(0)
+                    (!nullable).then_some(0)
                 } else {
-                    self.walk.length(&mut self.cursor, kind, null)?
+                    self.walk.length(&mut self.cursor, kind, nullable)?
                 };
                 self.length(kind, count.map(|count| u8::from(count > 0)));
 
@@ -61,17 +63,17 @@ impl Copy<'_> {
             _ if !self.is_lost => {
                 let start = self.cursor.position();
                 if matches!(kind, Kind::Str) {
-                    let text = self.walk.bytes(&mut self.cursor, kind, null)?;
+                    let text = self.walk.bytes(&mut self.cursor, kind, nullable)?;
                     // The decoder would reject it, too.
                     std::str::from_utf8(text).map_err(|_| ShapeFault::NotUtf8)?;
                 } else {
-                    self.walk.value(&mut self.cursor, kind, null)?;
+                    self.walk.value(&mut self.cursor, kind, nullable)?;
                 }
 
                 let copied = &self.cursor.bytes[start..self.cursor.position()];
                 self.out.extend_from_slice(copied);
             }
-            Kind::Str | Kind::Bytes => self.length(kind, (!null).then_some(0)),
+            Kind::Str | Kind::Bytes => self.length(kind, (!nullable).then_some(0)),
             number => {
                 let length = self.out.len() + self.walk.bytes_min(number);
                 self.out.resize(length, 0);

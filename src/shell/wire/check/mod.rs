@@ -1,8 +1,8 @@
 //! Checks the bytes of a message against a static table before `kafka-protocol` decodes them.
 //!
-//! `kafka-protocol` reserves memory for the counts in a message, so nine bytes can make it reserve
-//! hundreds of gigabytes, which aborts the process. The check allocates nothing and reads each byte
-//! once. In a valid body
+//! `kafka-protocol` reserves memory for the counts in a message, up to one element for each
+//! remaining byte. So a large frame can make it reserve gigabytes, which aborts the process. The
+//! check allocates nothing and reads each byte once. In a valid body
 //!
 //! * every count is at most what the following bytes can hold, and the sum of all counts is at most
 //!   [`ELEMENTS_MAX`];
@@ -11,6 +11,8 @@
 //! * no bytes follow the last field.
 
 use bytes::Bytes;
+use kraftd_core::records::RecordFault;
+use kraftd_core::records::wire::{Reader, Wire as _};
 
 mod first;
 
@@ -173,129 +175,89 @@ impl Field {
 }
 
 /// Why bytes do not have a shape.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ShapeFault {
     /// A length is negative, null for a field that is not nullable, or above [`STRING_BYTES_MAX`].
+    #[error("a length is negative, null, or too large for a string")]
     BadLength,
     /// Bytes follow the last field.
+    #[error("bytes follow the last field")]
     LeftOver,
+    #[error("a string is not UTF-8")]
     NotUtf8,
     /// A tagged field does not have its announced size.
+    #[error("a tagged field does not have its announced size")]
     TagSize,
     /// More elements than [`ELEMENTS_MAX`], or more items than the caller accepts.
+    #[error("too many elements")]
     TooManyElements,
     /// A value or a count reaches beyond the end.
+    #[error("a value reaches beyond the end of the message")]
     Truncated,
     /// A variable-length number of more than 32 bits.
+    #[error("a variable-length number is too long")]
     Varint,
 }
 
-impl std::fmt::Display for ShapeFault {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::BadLength => "a length is negative, null, or too large for a string",
-            Self::LeftOver => "bytes follow the last field",
-            Self::NotUtf8 => "a string is not UTF-8",
-            Self::TagSize => "a tagged field does not have its announced size",
-            Self::TooManyElements => "too many elements",
-            Self::Truncated => "a value reaches beyond the end of the message",
-            Self::Varint => "a variable-length number is too long",
-        })
+impl From<RecordFault> for ShapeFault {
+    /// Converts the fault of a [`Reader`], which has only these two for bytes and numbers.
+    fn from(fault: RecordFault) -> Self {
+        match fault {
+            RecordFault::VarintTooLong => Self::Varint,
+            _ => Self::Truncated,
+        }
     }
 }
 
-impl std::error::Error for ShapeFault {}
-
 /// A fault with its field.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{fault} (at field '{field}')")]
 pub(crate) struct ShapeError {
     pub(crate) fault: ShapeFault,
     /// The name of the field with the fault; empty before the first field.
     pub(crate) field: &'static str,
 }
 
-impl std::fmt::Display for ShapeError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} (at field '{}')", self.fault, self.field)
-    }
-}
-
-impl std::error::Error for ShapeError {}
-
 /// A reading position in unchecked bytes.
 #[derive(Debug)]
 pub(crate) struct Cursor<'a> {
     bytes: &'a [u8],
-    position: usize,
+    rest: Reader<'a>,
     size: Size,
     items_max: usize,
     field: &'static str,
 }
 
 impl<'a> Cursor<'a> {
-    pub(crate) const fn new(bytes: &'a [u8]) -> Self {
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self {
             bytes,
-            position: 0,
-            size: Size {
-                elements: 0,
-                items: 0,
-                decoded_bytes: 0,
-            },
+            rest: Reader::new(bytes),
+            size: Size::default(),
             items_max: usize::MAX,
             field: "",
         }
     }
 
     pub(crate) const fn position(&self) -> usize {
-        self.position
-    }
-
-    const fn remaining(&self) -> usize {
-        self.bytes.len() - self.position
+        self.bytes.len() - self.rest.remaining()
     }
 
     pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8], ShapeFault> {
-        if length > self.remaining() {
-            return Err(ShapeFault::Truncated);
-        }
-        let taken = &self.bytes[self.position..self.position + length];
-        self.position += length;
-        Ok(taken)
-    }
-
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], ShapeFault> {
-        let bytes = self.take(N)?.first_chunk::<N>();
-        bytes.copied().ok_or(ShapeFault::Truncated)
+        Ok(self.rest.bytes(length)?)
     }
 
     pub(crate) fn int16(&mut self) -> Result<i16, ShapeFault> {
-        self.array().map(i16::from_be_bytes)
+        Ok(i16::take(&mut self.rest, 0)?)
     }
 
     pub(crate) fn int32(&mut self) -> Result<i32, ShapeFault> {
-        self.array().map(i32::from_be_bytes)
-    }
-
-    fn varint(&mut self) -> Result<u32, ShapeFault> {
-        let mut value = 0_u32;
-        for shift in [0, 7, 14, 21, 28] {
-            let [byte] = self.array()?;
-            let bits = u32::from(byte & 0x7f);
-            if shift == 28 && bits > 0x0f {
-                return Err(ShapeFault::Varint);
-            }
-            value |= bits << shift;
-            if byte & 0x80 == 0 {
-                return Ok(value);
-            }
-        }
-        Err(ShapeFault::Varint)
+        Ok(i32::take(&mut self.rest, 0)?)
     }
 
     /// Bytes in the flexible encoding; `None` for null.
     pub(crate) fn compact_bytes(&mut self) -> Result<Option<&'a [u8]>, ShapeFault> {
-        match self.varint()?.checked_sub(1) {
+        match self.rest.uvarint()?.checked_sub(1) {
             Some(length) => self.take(length as usize).map(Some),
             None => Ok(None),
         }
@@ -316,6 +278,7 @@ impl<'a> Cursor<'a> {
         if are_items {
             size.items = size.items.saturating_add(count);
         }
+
         if size.elements > ELEMENTS_MAX || size.items > self.items_max {
             return Err(ShapeFault::TooManyElements);
         }
@@ -354,9 +317,10 @@ impl Shape {
     fn check_items(&self, body: &[u8], version: i16, items_max: usize) -> Result<Size, ShapeError> {
         let mut cursor = Cursor::new(body);
         cursor.items_max = items_max;
+
         let fault = match self.walk(version).fields(&mut cursor, self.fields) {
             Err(fault) => fault,
-            Ok(()) if cursor.remaining() > 0 => ShapeFault::LeftOver,
+            Ok(()) if cursor.rest.remaining() > 0 => ShapeFault::LeftOver,
             Ok(()) => return Ok(cursor.size),
         };
         Err(ShapeError {
@@ -388,6 +352,7 @@ impl Walk {
                 self.value(cursor, field.kind, field.nullable)?;
             }
         }
+
         if self.flexible {
             self.tagged_fields(cursor, fields)?;
         }
@@ -395,19 +360,22 @@ impl Walk {
     }
 
     fn tagged_fields(self, cursor: &mut Cursor<'_>, fields: &[Field]) -> Result<(), ShapeFault> {
-        let count = cursor.varint()? as usize;
+        let count = cursor.rest.uvarint()? as usize;
         // A tagged field is at least its tag and its size.
-        if count > cursor.remaining() / 2 {
+        if count > cursor.rest.remaining() / 2 {
             return Err(ShapeFault::Truncated);
         }
         cursor.count(count, UNKNOWN_FIELD_BYTES, false)?;
+
         for _ in 0..count {
-            let tag = cursor.varint()?;
-            let size = cursor.varint()? as usize;
+            let tag = cursor.rest.uvarint()?;
+            let size = cursor.rest.uvarint()? as usize;
             let start = cursor.position();
-            if size > cursor.remaining() {
+            if size > cursor.rest.remaining() {
                 return Err(ShapeFault::Truncated);
             }
+
+            // The decoder keeps an unknown field as bytes, and reads a known one by its type.
             let known = fields
                 .iter()
                 .find(|field| field.tag == Some(tag) && field.exists_in(self.version));
@@ -415,6 +383,7 @@ impl Walk {
                 cursor.take(size)?;
                 continue;
             };
+
             cursor.field = field.name;
             self.value(cursor, field.kind, field.nullable)?;
             if cursor.position() - start != size {
@@ -424,16 +393,17 @@ impl Walk {
         Ok(())
     }
 
-    fn value(self, cursor: &mut Cursor<'_>, kind: Kind, null: bool) -> Result<(), ShapeFault> {
+    fn value(self, cursor: &mut Cursor<'_>, kind: Kind, nullable: bool) -> Result<(), ShapeFault> {
         match kind {
             Kind::Struct(fields) => self.fields(cursor, fields),
-            Kind::Str | Kind::Bytes => self.bytes(cursor, kind, null).map(|_| ()),
+            Kind::Str | Kind::Bytes => self.bytes(cursor, kind, nullable).map(|_| ()),
             Kind::Array(element) => {
-                let Some(count @ 1..) = self.length(cursor, kind, null)? else {
+                let Some(count @ 1..) = self.length(cursor, kind, nullable)? else {
                     return Ok(());
                 };
+
                 // A single element shows by itself whether it is truncated.
-                if count > 1 && count > cursor.remaining() / self.bytes_min(*element) {
+                if count > 1 && count > cursor.rest.remaining() / self.bytes_min(*element) {
                     return Err(ShapeFault::Truncated);
                 }
                 cursor.count(count, element.memory_bytes(), !element.is_number())?;
@@ -451,9 +421,9 @@ impl Walk {
         self,
         cursor: &mut Cursor<'a>,
         kind: Kind,
-        null: bool,
+        nullable: bool,
     ) -> Result<&'a [u8], ShapeFault> {
-        match self.length(cursor, kind, null)? {
+        match self.length(cursor, kind, nullable)? {
             Some(length) if matches!(kind, Kind::Str) && length > STRING_BYTES_MAX => {
                 Err(ShapeFault::BadLength)
             }
@@ -467,18 +437,19 @@ impl Walk {
         self,
         cursor: &mut Cursor<'_>,
         kind: Kind,
-        null: bool,
+        nullable: bool,
     ) -> Result<Option<usize>, ShapeFault> {
         let length = if self.flexible {
-            i64::from(cursor.varint()?) - 1
+            i64::from(cursor.rest.uvarint()?) - 1
         } else if matches!(kind, Kind::Str) {
             i64::from(cursor.int16()?)
         } else {
             i64::from(cursor.int32()?)
         };
+
         match usize::try_from(length) {
             Ok(length) => Ok(Some(length)),
-            Err(_) if length == -1 && null => Ok(None),
+            Err(_) if length == -1 && nullable => Ok(None),
             Err(_) => Err(ShapeFault::BadLength),
         }
     }
@@ -575,6 +546,7 @@ pub(crate) mod tests {
             if !self.flexible {
                 return;
             }
+
             let mut tagged: Vec<(u32, Vec<u8>)> = Vec::new();
             for field in fields {
                 if let Some(tag) = field.tag
@@ -589,6 +561,7 @@ pub(crate) mod tests {
             if self.draw.below(4) == 0 {
                 tagged.push((900, vec![7; self.draw.below(200) as usize]));
             }
+
             self.varint(tagged.len() as u32);
             for (tag, bytes) in tagged {
                 self.varint(tag);
@@ -611,12 +584,14 @@ pub(crate) mod tests {
                 Kind::Struct(fields) => return self.fields(fields),
                 Kind::Str | Kind::Bytes | Kind::Array(_) => 0,
             };
+
             for _ in 0..fixed {
                 self.bytes.push(self.draw.next_u64() as u8);
             }
             if fixed > 0 {
                 return;
             }
+
             if let Kind::Array(element) = kind
                 && !element.is_number()
                 && let Some(items) = self.claims.take()
@@ -630,6 +605,7 @@ pub(crate) mod tests {
                 self.bytes.resize(self.bytes.len() + items as usize * 64, 0);
                 return;
             }
+
             let null = nullable && self.draw.below(3) == 0;
             let count = if null { -1 } else { self.draw.below(4) as i32 };
             if self.flexible {
@@ -639,6 +615,7 @@ pub(crate) mod tests {
             } else {
                 self.bytes.extend(count.to_be_bytes());
             }
+
             for _ in 0..count.max(0) {
                 match kind {
                     Kind::Array(element) => self.value(*element, false),
@@ -827,6 +804,7 @@ pub(crate) mod tests {
         // An empty OfflineLogDirs has one byte.
         let heartbeat = |tail: &[u8]| [&[0; 22][..], tail].concat();
         let null_cluster_id = [0; 37];
+
         for (shape, version, body, result) in [
             (
                 &shapes::CREATE_TOPICS,
@@ -882,6 +860,7 @@ pub(crate) mod tests {
         ] {
             assert_eq!(check(shape, body, version), result, "{body:?}");
         }
+
         let error = shapes::CREATE_TOPICS.check(&[3, 3, b'a'], 7).unwrap_err();
         let text = "a value reaches beyond the end of the message (at field 'Topics')";
         assert_eq!(error.to_string(), text);
@@ -933,6 +912,7 @@ pub(crate) mod tests {
             (vec![topic("a", &[1, 2])], (vec![1], 0)),
             (vec![topic("a", &[1]), topic("b", &[1])], (vec![1], 0)),
         ];
+
         for version in [4, 7] {
             for (topics, (brokers, timeout_ms)) in bodies.clone() {
                 let request = m::CreateTopicsRequest::default()
@@ -943,6 +923,7 @@ pub(crate) mod tests {
                 let first = shapes::CREATE_TOPICS.first_items(&body, version).unwrap();
                 let read =
                     m::CreateTopicsRequest::decode(&mut Bytes::from(first), version).unwrap();
+
                 assert_eq!(read.timeout_ms, timeout_ms);
                 assert_eq!(read.topics.len(), 1);
                 let topic = &read.topics[0];
@@ -967,7 +948,7 @@ pub(crate) mod tests {
             });
             lists.max().unwrap()
         }
-        use std::mem::size_of;
+
         for (shape, size) in [
             (
                 &shapes::CREATE_TOPICS,
