@@ -269,7 +269,8 @@ impl Key {
     #[must_use]
     pub fn missed_minimum(&self, number: i64) -> Option<Minimum> {
         let mut minimums = self.required.into_iter().chain(self.advised);
-        minimums.find(|it| number < it.least && (number, it.harm) != (0, Harm::RiskyUnlessZero))
+        let is_off = |minimum: &Minimum| number == 0 && minimum.harm == Harm::RiskyUnlessZero;
+        minimums.find(|minimum| number < minimum.least && !is_off(minimum))
     }
 
     /// Whether Java's definition of a server has the key. Authorizers, clients and kraftd have keys
@@ -282,7 +283,8 @@ impl Key {
             "super.users",
         ];
         let prefixes = ["kraftd.", "leader.imbalance.election."];
-        !prefixes.iter().any(|it| self.name.starts_with(it)) && !others.contains(&self.name)
+        let has_other_prefix = prefixes.iter().any(|prefix| self.name.starts_with(prefix));
+        !has_other_prefix && !others.contains(&self.name)
     }
 
     /// Whether DescribeConfigs knows the type of this config. As in Java, the values of other
@@ -302,6 +304,8 @@ impl Key {
             "sasl.login.retry.",
             "sasl.oauthbearer.",
         ];
+
+        // The first arm that matches decides, so whole names come before prefixes.
         match self.name {
             "sasl.jaas.config"
             | "sasl.login.callback.handler.class"

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::row::{Key, Kind, Rule};
+use crate::types::format::java_double;
 use crate::types::{ApiError, ErrorCode};
 
 /// A value that has the type of its key.
@@ -75,6 +76,8 @@ impl Key {
     /// duplicates.
     fn check_entries(&self, entries: &mut Vec<String>) -> Result<(), ValueError> {
         let name = self.name;
+
+        // Kafka validates this list as a whole, and keeps its duplicates and empty entries.
         if self.rule == Rule::ThrottledReplicas {
             if entries.iter().all(|entry| is_replica(entry)) || entries.concat() == "*" {
                 return Ok(());
@@ -85,8 +88,10 @@ impl Key {
             );
             return Err(self.invalid(&format!("[{}]", entries.join(", ")), &reason));
         }
+
         let mut seen = BTreeSet::new();
         entries.retain(|entry| seen.insert(entry.clone()));
+
         for entry in entries {
             if entry.is_empty() {
                 return Err(ValueError::EmptyEntry { key: name });
@@ -96,6 +101,7 @@ impl Key {
             {
                 return Err(self.invalid(entry, &reason));
             }
+
             let is_id = entry.parse::<i32>().is_ok_and(|id| id >= 0);
             let is_valid = match self.rule {
                 Rule::BrokerIds => is_id,
@@ -154,12 +160,12 @@ impl Key {
     /// What a valid value is: the end of a sentence with "must be".
     #[must_use]
     pub fn valid_values(&self) -> String {
-        let join = |texts: &[&str]| texts.join(", ");
         let whole = |least: i64, most: i64| match (least, most) {
             (i64::MIN, i64::MAX) => "a whole number".to_owned(),
             (least, i64::MAX) => format!("at least {least}"),
             (least, most) => format!("from {least} to {most}"),
         };
+
         match (self.rule, self.kind.range()) {
             (Rule::GzipLevel, _) => "from 1 to 9, or -1".to_owned(),
             (Rule::AtLeast(least), Some((_, most))) => whole(least, most),
@@ -167,10 +173,10 @@ impl Key {
             (_, Some((least, most))) => whole(least, most),
             (Rule::Fraction(most), _) => format!("from 0 to {most}"),
             (Rule::OneOf(texts) | Rule::SomeOf(texts), _) if self.kind == Kind::List => {
-                format!("a list of {}", join(texts))
+                format!("a list of {}", texts.join(", "))
             }
             (Rule::OneOf(texts) | Rule::OneOfAnyCase(texts), _) => {
-                format!("one of {}", join(texts))
+                format!("one of {}", texts.join(", "))
             }
             (Rule::NotEmpty, _) if self.kind == Kind::List => {
                 "a list with at least one entry and no empty one".to_owned()
@@ -211,6 +217,7 @@ fn violation(key: &Key, value: &Value) -> Option<String> {
         (Rule::FormatVersion, Value::Text(text)) if !super::former::is_format_version(text) => {
             Some(format!("Version {text} is not a valid version"))
         }
+
         (rule, Value::Number(number)) => out_of_range(rule, *number),
         // NaN passes, as in Java.
         (Rule::Fraction(_), Value::Double(number)) if *number < 0.0 => {
@@ -245,7 +252,7 @@ fn out_of_range(rule: Rule, number: i64) -> Option<String> {
 
 /// Whether `text` is `partition:broker`, or empty.
 fn is_replica(text: &str) -> bool {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+    let is_number = |id: &str| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_digit());
     let pair = text.split_once(':');
     text.is_empty() || pair.is_some_and(|(left, right)| is_number(left) && is_number(right))
 }
@@ -304,31 +311,10 @@ fn parse_double(text: &str) -> Option<f64> {
     if unsigned == "NaN" || unsigned == "Infinity" {
         return text.parse().ok();
     }
+
     let number = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
     let is_plain = |byte: u8| byte.is_ascii_digit() || b"+-.eE".contains(&byte);
-    let number = Some(number).filter(|it| it.bytes().all(is_plain));
-    number?.parse().ok()
-}
-
-/// Like Java's `Double.toString`: plain from 0.001 to 10,000,000, else with one digit before the
-/// point.
-fn java_double(number: f64) -> String {
-    if number.is_nan() {
-        return "NaN".to_owned();
-    }
-    if number.is_infinite() {
-        let sign = if number < 0.0 { "-" } else { "" };
-        return format!("{sign}Infinity");
-    }
-    let size = number.abs();
-    if size == 0.0 || (1e-3..1e7).contains(&size) {
-        return format!("{number:?}");
-    }
-    let shown = format!("{number:E}");
-    match shown.split_once('E') {
-        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
-        _ => shown,
-    }
+    number.bytes().all(is_plain).then(|| number.parse().ok())?
 }
 
 fn is_offset_reset(text: &str) -> bool {
@@ -348,6 +334,7 @@ fn duration_nanos(text: &str) -> Option<i128> {
     if days.is_empty() && time.is_empty() {
         return None;
     }
+
     let mut nanos: i128 = 0;
     for (mut text, mut units) in [(days, "D"), (time, "HMS")] {
         while !text.is_empty() {
@@ -369,6 +356,7 @@ fn part_nanos(number: &str, unit: char) -> Option<i128> {
         'M' => 60,
         _ => 1,
     };
+
     let (whole, fraction) = match number.split_once('.') {
         Some((whole, fraction)) if unit == 'S' && fraction.len() <= 9 => (whole, fraction),
         Some(_) => return None,
@@ -377,6 +365,7 @@ fn part_nanos(number: &str, unit: char) -> Option<i128> {
     if !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
+
     let fraction: i128 = format!("{fraction:0<9}").parse().ok()?;
     let nanos = i128::from(whole.parse::<i64>().ok()?) * seconds * 1_000_000_000;
     let sign = if whole.starts_with('-') { -1 } else { 1 };

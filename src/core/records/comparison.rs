@@ -42,14 +42,14 @@ impl Standing {
     ];
 
     const fn name(self) -> &'static str {
-        [
-            "answered",
-            "unproven",
-            "unfinished",
-            "silent",
-            "down",
-            "skipped",
-        ][self as usize]
+        match self {
+            Self::Answered => "answered",
+            Self::Unproven => "unproven",
+            Self::Unfinished => "unfinished",
+            Self::Silent => "silent",
+            Self::Down => "down",
+            Self::Skipped => "skipped",
+        }
     }
 
     const fn doubt(self) -> Option<Doubt> {
@@ -146,11 +146,8 @@ impl Comparison {
     #[must_use]
     pub fn record(&self, rescue: Option<&Rescue>) -> Record {
         let rescue = rescue.map(|rescue| (tagged::RESCUE, rescue.json()));
-        tagged::record(
-            rescue
-                .into_iter()
-                .chain([(tagged::COMPARISON, self.json())]),
-        )
+        let comparison = (tagged::COMPARISON, self.json());
+        tagged::record(rescue.into_iter().chain([comparison]))
     }
 
     /// Whether this is the election that the comparison announces.
@@ -201,15 +198,14 @@ impl Comparison {
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let clauses = self.replicas.iter().map(|replica| {
+            let is_leader = replica.broker == self.leader;
             let what = match (replica.end, replica.standing) {
-                (Some(end), _) if replica.broker == self.leader => {
+                (Some(end), _) if is_leader => {
                     format!("was elected with its log end at {end}")
                 }
-                (None, Standing::Skipped) if replica.broker == self.leader => "was elected".into(),
+                (None, Standing::Skipped) if is_leader => "was elected".into(),
                 (None, Standing::Skipped) => "was not compared".into(),
-                (None, _) if replica.broker == self.leader => {
-                    "was elected without having responded".into()
-                }
+                (None, _) if is_leader => "was elected without having responded".into(),
                 (None, Standing::Down) => "was down or still starting".into(),
                 (None, _) if replica.veto == Some(Veto::Denied) => "was not compared".into(),
                 (None, _) => "did not respond".into(),
@@ -227,6 +223,7 @@ impl fmt::Display for Comparison {
             };
             format!("broker {} {what}", replica.broker)
         });
+
         f.write_str(&Vec::from_iter(clauses).join(", "))
     }
 }

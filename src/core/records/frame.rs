@@ -112,6 +112,7 @@ impl VersionedRecord {
         if frame != FRAME {
             return Err(RecordFault::UnknownFrame(frame));
         }
+
         let api_key = input.uvarint()?;
         let found = input.uvarint()?;
         let version = version_of(api_key, found)?;
@@ -148,11 +149,12 @@ impl VersionedRecord {
     /// does not know the fields of an audit, rescue or comparison record, which are added.
     #[must_use]
     pub fn json(&self) -> Value {
-        let audit = Audit::of(&self.record).map(|it| it.json());
+        let audit = Audit::of(&self.record).map(|audit| audit.json());
         let mut own = audit.or_else(|| Rescue::of(&self.record).map(|rescue| rescue.json()));
         if let Some(comparison) = Comparison::of(&self.record) {
             own.get_or_insert_default()["comparison"] = comparison.json();
         }
+
         json!({
             "type": self.record.name(),
             "version": self.version,

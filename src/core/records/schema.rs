@@ -149,6 +149,7 @@ impl TagWriter {
             })?;
         }
         self.fields.sort_by_key(|(tag, _)| *tag);
+
         put_uvarint(out, self.fields.len() as u32);
         let mut last = None;
         for (tag, range) in self.fields {
@@ -156,12 +157,11 @@ impl TagWriter {
                 return Err(RecordFault::TagNotWritable(tag));
             }
             last = Some(tag);
+
             let data = &self.scratch[range];
+            let length = u32::try_from(data.len()).map_err(|_| RecordFault::TooLong(data.len()))?;
             put_uvarint(out, tag);
-            put_uvarint(
-                out,
-                u32::try_from(data.len()).map_err(|_| RecordFault::TooLong(data.len()))?,
-            );
+            put_uvarint(out, length);
             out.extend_from_slice(data);
         }
         Ok(())
@@ -185,6 +185,7 @@ pub(crate) fn take_tags(
             return Err(RecordFault::TagNotAscending(tag));
         }
         last = Some(tag);
+
         let length = input.uvarint()?;
         let data = input.bytes(length as usize)?;
         let mut field = Reader::new(data);
@@ -247,6 +248,8 @@ macro_rules! message {
                         });
                     }
                 })*
+
+                // A tagged field that has its default is omitted.
                 let mut tags = $crate::records::schema::TagWriter::default();
                 $(
                     let field = message!(@field $field $since [$($until)?] [$($tag)?]);

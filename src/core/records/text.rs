@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
+use crate::types::format::java_double;
+
 /// The text of `value`.
 #[must_use]
 pub fn text(value: &Value) -> String {
@@ -18,7 +20,7 @@ fn put(out: &mut String, value: &Value) {
         Value::Bool(true) => out.push_str("true"),
         Value::Bool(false) => out.push_str("false"),
         Value::Number(number) => match number.as_f64() {
-            Some(double) if number.is_f64() => put_double(out, double),
+            Some(double) if number.is_f64() => out.push_str(&java_double(double)),
             _ => out.push_str(&number.to_string()),
         },
         Value::String(string) => put_string(out, string),
@@ -65,19 +67,6 @@ fn put_string(out: &mut String, string: &str) {
         }
     }
     out.push('"');
-}
-
-/// Formats as Java's `Double.toString`: the shortest unique digits, with an exponent below 10^-3
-/// and from 10^7 on, and always with a fractional digit.
-fn put_double(out: &mut String, double: f64) {
-    if double == 0.0 || (1e-3..1e7).contains(&double.abs()) {
-        let _ = write!(out, "{double:?}");
-        return;
-    }
-    let shortest = format!("{double:e}");
-    let (digits, exponent) = shortest.split_once('e').unwrap_or((&shortest, "0"));
-    let point = if digits.contains('.') { "" } else { ".0" };
-    let _ = write!(out, "{digits}{point}E{exponent}");
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::fault::RecordFault;
+use crate::types::format::java_double;
 use crate::types::{SplitMix, ids};
 
 /// A cursor over untrusted bytes.
@@ -204,18 +205,8 @@ impl Wire for f64 {
 
     fn json(&self, _: i16) -> Value {
         // JSON has no NaN and no infinity; Java's tools print their names as strings.
-        serde_json::Number::from_f64(*self).map_or_else(
-            || {
-                Value::from(if self.is_nan() {
-                    "NaN"
-                } else if *self > 0.0 {
-                    "Infinity"
-                } else {
-                    "-Infinity"
-                })
-            },
-            Value::Number,
-        )
+        let number = serde_json::Number::from_f64(*self);
+        number.map_or_else(|| java_double(*self).into(), Value::Number)
     }
 
     fn arbitrary(rng: &mut SplitMix, _: i16) -> Self {

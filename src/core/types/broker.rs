@@ -145,7 +145,7 @@ impl NoteKind {
             Self::Awaited,
             Self::SecondProcess,
         ];
-        all.into_iter().find(|it| *it as i8 == number)
+        all.into_iter().find(|kind| *kind as i8 == number)
     }
 }
 

@@ -31,15 +31,13 @@ pub struct MetadataVersion(pub i16);
 
 /// One row of the table of levels.
 struct Level {
-    release: &'static str,
     name: &'static str,
     /// Whether the level added records or record versions.
     metadata_changed: bool,
 }
 
-const fn row(release: &'static str, name: &'static str, metadata_changed: bool) -> Level {
+const fn row(name: &'static str, metadata_changed: bool) -> Level {
     Level {
-        release,
         name,
         metadata_changed,
     }
@@ -47,40 +45,40 @@ const fn row(release: &'static str, name: &'static str, metadata_changed: bool) 
 
 /// The table of all levels. Row n describes level n + 1.
 const LEVELS: [Level; 34] = [
-    row("3.0", "3.0-IV1", true),
-    row("3.1", "3.1-IV0", false),
-    row("3.2", "3.2-IV0", true),
-    row("3.3", "3.3-IV0", false),
-    row("3.3", "3.3-IV1", true),
-    row("3.3", "3.3-IV2", true),
-    row("3.3", "3.3-IV3", true),
-    row("3.4", "3.4-IV0", true),
-    row("3.5", "3.5-IV0", false),
-    row("3.5", "3.5-IV1", false),
-    row("3.5", "3.5-IV2", true),
-    row("3.6", "3.6-IV0", false),
-    row("3.6", "3.6-IV1", true),
-    row("3.6", "3.6-IV2", true),
-    row("3.7", "3.7-IV0", true),
-    row("3.7", "3.7-IV1", false),
-    row("3.7", "3.7-IV2", true),
-    row("3.7", "3.7-IV3", false),
-    row("3.7", "3.7-IV4", false),
-    row("3.8", "3.8-IV0", false),
-    row("3.9", "3.9-IV0", false),
-    row("4.0", "4.0-IV0", false),
-    row("4.0", "4.0-IV1", true),
-    row("4.0", "4.0-IV2", false),
-    row("4.0", "4.0-IV3", false),
-    row("4.1", "4.1-IV0", false),
-    row("4.1", "4.1-IV1", false),
-    row("4.2", "4.2-IV0", false),
-    row("4.2", "4.2-IV1", false),
-    row("4.3", "4.3-IV0", true),
-    row("4.4", "4.4-IV0", false),
-    row("4.4", "4.4-IV1", true),
-    row("4.4", "4.4-IV2", true),
-    row("4.5", "4.5-IV0", false),
+    row("3.0-IV1", true),
+    row("3.1-IV0", false),
+    row("3.2-IV0", true),
+    row("3.3-IV0", false),
+    row("3.3-IV1", true),
+    row("3.3-IV2", true),
+    row("3.3-IV3", true),
+    row("3.4-IV0", true),
+    row("3.5-IV0", false),
+    row("3.5-IV1", false),
+    row("3.5-IV2", true),
+    row("3.6-IV0", false),
+    row("3.6-IV1", true),
+    row("3.6-IV2", true),
+    row("3.7-IV0", true),
+    row("3.7-IV1", false),
+    row("3.7-IV2", true),
+    row("3.7-IV3", false),
+    row("3.7-IV4", false),
+    row("3.8-IV0", false),
+    row("3.9-IV0", false),
+    row("4.0-IV0", false),
+    row("4.0-IV1", true),
+    row("4.0-IV2", false),
+    row("4.0-IV3", false),
+    row("4.1-IV0", false),
+    row("4.1-IV1", false),
+    row("4.2-IV0", false),
+    row("4.2-IV1", false),
+    row("4.3-IV0", true),
+    row("4.4-IV0", false),
+    row("4.4-IV1", true),
+    row("4.4-IV2", true),
+    row("4.5-IV0", false),
 ];
 
 const V3_3_IV1: MetadataVersion = MetadataVersion(5);
@@ -164,28 +162,21 @@ impl MetadataVersion {
         self.0
     }
 
-    const fn row(self) -> &'static Level {
-        let last = LEVELS.len() as i16;
-        let level = if self.0 < 1 {
-            1
-        } else if self.0 > last {
-            last
-        } else {
-            self.0
-        };
+    fn row(self) -> &'static Level {
+        let level = self.0.clamp(1, Self::LATEST_TESTING.0);
         &LEVELS[level as usize - 1]
     }
 
     /// The name, such as `4.4-IV2`. A level outside the table has the name of the nearest level.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         self.row().name
     }
 
     /// The release that brought the level, such as `4.4`.
     #[must_use]
-    pub const fn release(self) -> &'static str {
-        self.row().release
+    pub fn release(self) -> &'static str {
+        self.name().split("-IV").next().unwrap_or_default()
     }
 
     /// True when the level may be used without `unstable.feature.versions.enable`.
@@ -196,7 +187,7 @@ impl MetadataVersion {
 
     /// True if the level itself added records or record versions.
     #[must_use]
-    pub const fn did_metadata_change(self) -> bool {
+    pub fn did_metadata_change(self) -> bool {
         self.row().metadata_changed
     }
 
@@ -423,14 +414,14 @@ mod tests {
         let mut last = ("", 0);
         for (index, row) in LEVELS.iter().enumerate() {
             let (release, step) = row.name.split_once("-IV").unwrap();
-            assert_eq!(release, row.release);
+            assert_eq!(release, MetadataVersion(index as i16 + 1).release());
             let step: i32 = step.parse().unwrap();
             if index > 0 {
                 let first = i32::from(release == "3.0");
                 let expected = if last.0 == release { last.1 + 1 } else { first };
                 assert_eq!(step, expected, "{}", row.name);
             }
-            last = (row.release, step);
+            last = (release, step);
         }
     }
 

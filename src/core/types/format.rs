@@ -24,6 +24,29 @@ pub fn number(value: impl ToString) -> String {
     text
 }
 
+/// Like Java's `Double.toString`: plain from 0.001 to 10,000,000, else with one digit before the
+/// point.
+pub(crate) fn java_double(number: f64) -> String {
+    if number.is_nan() {
+        return "NaN".to_owned();
+    }
+    if number.is_infinite() {
+        let sign = if number < 0.0 { "-" } else { "" };
+        return format!("{sign}Infinity");
+    }
+
+    let size = number.abs();
+    if size == 0.0 || (1e-3..1e7).contains(&size) {
+        return format!("{number:?}");
+    }
+
+    let shown = format!("{number:E}");
+    match shown.split_once('E') {
+        Some((digits, exponent)) if !digits.contains('.') => format!("{digits}.0E{exponent}"),
+        _ => shown,
+    }
+}
+
 /// A [`number`] with its noun.
 pub fn count(value: impl ToString, noun: &str) -> String {
     counted(number(value), noun)
@@ -84,8 +107,10 @@ pub fn age_ms(time: Timestamp, now: Timestamp) -> u64 {
 pub fn clock(time: Timestamp, now: Timestamp) -> String {
     let is_today = time.0 / 86_400_000 == now.0 / 86_400_000;
     let format = if is_today { "%T UTC" } else { "%F %T UTC" };
-    let moment = jiff::Timestamp::from_millisecond(time.0);
-    moment.map_or_else(|_| time.0.to_string(), |it| it.strftime(format).to_string())
+    match jiff::Timestamp::from_millisecond(time.0) {
+        Ok(moment) => moment.strftime(format).to_string(),
+        Err(_) => time.0.to_string(),
+    }
 }
 
 /// Values separated by commas.

@@ -10,11 +10,9 @@ pub struct OneLine<'a>(pub &'a str);
 impl fmt::Display for OneLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Most texts are plain, and this loop needs no decoding.
-        if self
-            .0
-            .bytes()
-            .fold(true, |is_plain, it| is_plain & matches!(it, b' '..=b'~'))
-        {
+        let is_printable = |byte| matches!(byte, b' '..=b'~');
+        let bytes = self.0.bytes();
+        if bytes.fold(true, |is_plain, byte| is_plain & is_printable(byte)) {
             return f.write_str(self.0);
         }
         let mut rest = self.0;

@@ -3,13 +3,13 @@
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256, Sha512};
 
-/// A SCRAM mechanism that Kafka supports.
+/// A SCRAM mechanism that Kafka supports, with its [id](Self::id).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScramMechanism {
-    /// SCRAM-SHA-256, 1 in records and requests.
-    Sha256,
-    /// SCRAM-SHA-512, 2 in records and requests.
-    Sha512,
+    /// SCRAM-SHA-256.
+    Sha256 = 1,
+    /// SCRAM-SHA-512.
+    Sha512 = 2,
 }
 
 /// The keys that a server stores instead of a password.
@@ -59,10 +59,7 @@ impl ScramMechanism {
     /// The id in records and requests.
     #[must_use]
     pub const fn id(self) -> i8 {
-        match self {
-            Self::Sha256 => 1,
-            Self::Sha512 => 2,
-        }
+        self as i8
     }
 
     /// `Hi(password, salt, iterations)`, which clients send to the controller.

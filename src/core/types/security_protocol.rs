@@ -5,13 +5,13 @@
 pub enum SecurityProtocol {
     /// No encryption, no authentication.
     #[default]
-    Plaintext,
+    Plaintext = 0,
     /// TLS without SASL.
-    Ssl,
+    Ssl = 1,
     /// SASL without encryption.
-    SaslPlaintext,
+    SaslPlaintext = 2,
     /// SASL over TLS.
-    SaslSsl,
+    SaslSsl = 3,
 }
 
 impl SecurityProtocol {
@@ -49,12 +49,7 @@ impl SecurityProtocol {
     /// The id in `RegisterControllerRecord` and `RegisterBrokerRecord` endpoints.
     #[must_use]
     pub const fn id(self) -> i16 {
-        match self {
-            Self::Plaintext => 0,
-            Self::Ssl => 1,
-            Self::SaslPlaintext => 2,
-            Self::SaslSsl => 3,
-        }
+        self as i16
     }
 
     /// Whether a protocol has this [id](Self::id).
