@@ -124,7 +124,7 @@ struct BlankReplica {
 }
 
 /// An open metadata transaction (KIP-868).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 struct Transaction {
     name: Option<String>,
     begin_offset: Offset,
@@ -438,13 +438,5 @@ impl PartialEq for Image {
             && self.scram == other.scram
             && self.tokens == other.tokens
             && self.transaction == other.transaction
-    }
-}
-
-impl PartialEq for Transaction {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-            && self.begin_offset == other.begin_offset
-            && self.image_before == other.image_before
     }
 }

@@ -5,7 +5,6 @@
 //! [`ReplayFault`] and leaves the image unchanged. The caller must stop if the record is committed.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -27,9 +26,10 @@ use crate::types::features::{Feature, KRAFT_VERSION, METADATA_VERSION, MetadataV
 use crate::types::{BrokerEpoch, NodeId, Offset, Timestamp};
 
 /// Why a record is invalid for an image.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayFault {
     /// A field has an invalid value.
+    #[error("{record} with {field} {value}")]
     InvalidValue {
         /// The name of the record's type.
         record: &'static str,
@@ -39,6 +39,7 @@ pub enum ReplayFault {
         value: i64,
     },
     /// The epoch of a broker differs from its registration.
+    #[error("broker {id} is registered with epoch {registered}, the record has {record}")]
     BrokerEpochMismatch {
         /// The id of the broker.
         id: NodeId,
@@ -48,6 +49,7 @@ pub enum ReplayFault {
         record: BrokerEpoch,
     },
     /// A partition has different numbers of replicas and directories.
+    #[error("{replicas} replicas with {directories} directories")]
     DirectoriesMismatch {
         /// The number of replicas.
         replicas: usize,
@@ -55,6 +57,7 @@ pub enum ReplayFault {
         directories: usize,
     },
     /// A feature or level is unknown to this release.
+    #[error("{}", describe_unknown_feature(name, *level))]
     FeatureLevelUnknown {
         /// The name of the feature.
         name: String,
@@ -62,10 +65,13 @@ pub enum ReplayFault {
         level: i16,
     },
     /// The registration of the node with this id has a listener without a name.
+    #[error("node {0} with a listener without a name")]
     ListenerUnnamed(NodeId),
     /// A transaction ends or aborts while none is open.
+    #[error("end of a transaction that never began")]
     NoTransaction,
     /// The next producer id is not larger than the current one.
+    #[error("next producer id {record} is not above {known}")]
     ProducerIdsNotRising {
         /// The next producer id in the image.
         known: i64,
@@ -73,84 +79,45 @@ pub enum ReplayFault {
         record: i64,
     },
     /// A topic with this id already exists.
+    #[error("a topic with id {0} already exists")]
     TopicIdTaken(Uuid),
     /// A topic with this name already exists.
+    #[error("a topic named {0:?} already exists")]
     TopicNameTaken(String),
     /// A transaction begins while an earlier transaction, which began at this offset, is still
     /// open.
+    #[error("begin of a transaction inside the one of offset {0}")]
     TransactionOpen(Offset),
     /// No access control entry has this id.
+    #[error("no ACL has id {0}")]
     UnknownAcl(Uuid),
     /// No broker has this id.
+    #[error("no broker has id {0}")]
     UnknownBroker(NodeId),
     /// No controller has this id.
+    #[error("no controller has id {0}")]
     UnknownController(NodeId),
     /// The topic has no partition with this index.
+    #[error("topic {0} has no partition {1}")]
     UnknownPartition(Uuid, i32),
     /// The user has no credential of this mechanism.
+    #[error("user {0:?} has no credential of mechanism {1}")]
     UnknownScram(String, i8),
     /// No topic has this id.
+    #[error("no topic has id {0}")]
     UnknownTopic(Uuid),
     /// No topic has this name.
+    #[error("no topic is named {0:?}")]
     UnknownTopicName(String),
 }
 
-impl fmt::Display for ReplayFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::InvalidValue {
-                record,
-                field,
-                value,
-            } => write!(f, "{record} with {field} {value}"),
-            Self::BrokerEpochMismatch {
-                id,
-                registered,
-                record,
-            } => write!(
-                f,
-                "broker {id} is registered with epoch {registered}, the record has {record}"
-            ),
-            Self::DirectoriesMismatch {
-                replicas,
-                directories,
-            } => write!(f, "{replicas} replicas with {directories} directories"),
-            Self::FeatureLevelUnknown { name, .. } if name.starts_with("confluent.") => write!(
-                f,
-                "feature {name} of Confluent Server, whose clusters kraftd does not support"
-            ),
-            Self::FeatureLevelUnknown { name, level } => {
-                write!(f, "feature {name} at the unknown level {level}")
-            }
-            Self::ListenerUnnamed(id) => write!(f, "node {id} with a listener without a name"),
-            Self::NoTransaction => f.write_str("end of a transaction that never began"),
-            Self::ProducerIdsNotRising { known, record } => {
-                write!(f, "next producer id {record} is not above {known}")
-            }
-            Self::TopicIdTaken(id) => write!(f, "a topic with id {id} already exists"),
-            Self::TopicNameTaken(name) => write!(f, "a topic named {name:?} already exists"),
-            Self::TransactionOpen(begin) => {
-                write!(f, "begin of a transaction inside the one of offset {begin}")
-            }
-            Self::UnknownAcl(id) => write!(f, "no ACL has id {id}"),
-            Self::UnknownBroker(id) => write!(f, "no broker has id {id}"),
-            Self::UnknownController(id) => write!(f, "no controller has id {id}"),
-            Self::UnknownPartition(topic, index) => {
-                write!(f, "topic {topic} has no partition {index}")
-            }
-            Self::UnknownScram(user, mechanism) => {
-                write!(
-                    f,
-                    "user {user:?} has no credential of mechanism {mechanism}"
-                )
-            }
-            Self::UnknownTopic(id) => write!(f, "no topic has id {id}"),
-            Self::UnknownTopicName(name) => write!(f, "no topic is named {name:?}"),
-        }
+fn describe_unknown_feature(name: &str, level: i16) -> String {
+    if name.starts_with("confluent.") {
+        format!("feature {name} of Confluent Server, whose clusters kraftd does not support")
+    } else {
+        format!("feature {name} at the unknown level {level}")
     }
 }
-
-impl std::error::Error for ReplayFault {}
 
 impl Image {
     /// Replays the record at `offset` (for snapshots, the last offset that the snapshot contains).

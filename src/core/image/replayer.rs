@@ -3,8 +3,6 @@
 //! The caller selects what happens at a bad record ([`OnFault`]), and writes the error message for
 //! its user. The caller sees the records through a [`Visitor`], which cannot change the image.
 
-use std::fmt;
-
 use super::{Image, ReplayFault};
 use crate::records::batch::{Batch, RawRecord};
 use crate::records::{DecodeError, Record};
@@ -28,7 +26,8 @@ pub enum OnFault {
 }
 
 /// A record that cannot be replayed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{} at offset {offset}: {cause}", record_name.unwrap_or("record"))]
 pub struct BadRecord {
     pub offset: Offset,
     /// The name of the record's type, if the record could be decoded.
@@ -37,13 +36,16 @@ pub struct BadRecord {
 }
 
 /// Why a record cannot be replayed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRecordCause {
     /// This release cannot decode the bytes.
+    #[error("{0}")]
     Unreadable(DecodeError),
     /// The record is invalid for the image, for example because it names an unknown topic.
+    #[error("{0}")]
     Invalid(ReplayFault),
     /// The visitor has rejected the record for this reason ([`Admission::Reject`]).
+    #[error("{0}")]
     Rejected(String),
 }
 
@@ -64,25 +66,6 @@ impl BadRecord {
         match self.record_name {
             Some(name) => format!("{name}: {}", self.cause),
             None => self.cause.to_string(),
-        }
-    }
-}
-
-impl fmt::Display for BadRecord {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = self.record_name.unwrap_or("record");
-        write!(f, "{name} at offset {}: {}", self.offset, self.cause)
-    }
-}
-
-impl std::error::Error for BadRecord {}
-
-impl fmt::Display for BadRecordCause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable(error) => error.fmt(f),
-            Self::Invalid(fault) => fault.fmt(f),
-            Self::Rejected(reason) => f.write_str(reason),
         }
     }
 }
