@@ -349,11 +349,7 @@ impl<'a> Iterator for PrefixNames<'a> {
 /// The length in bytes of the common prefix of two strings, without a partial character.
 fn common_prefix_length(a: &str, b: &str) -> usize {
     let pairs = a.bytes().zip(b.bytes());
-    let mut length = pairs.take_while(|(a, b)| a == b).count();
-    while !a.is_char_boundary(length) {
-        length -= 1;
-    }
-    length
+    a.floor_char_boundary(pairs.take_while(|(a, b)| a == b).count())
 }
 
 #[cfg(test)]

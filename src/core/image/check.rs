@@ -92,12 +92,10 @@ impl Image {
 
     fn check_filters(&self) -> Result<(), String> {
         let topics = &self.topics;
-        for (slot, topic) in
-            (topics.slot_range()).filter_map(|slot| Some((slot, topics.topic_in_slot(slot)?)))
-        {
+        for (slot, topic) in self.topics_in_slots() {
             let broker_filter = topics.broker_filters.get(slot);
             let leader_filter = topics.leader_filters.get(slot);
-            for (index, partition) in self.topic_ref(topic).partitions() {
+            for (index, partition) in topic.partitions() {
                 let mut broker_ids = partition.replicas().iter().chain(partition.elr());
                 if !leader_filter.may_contain(partition.leader())
                     || !broker_ids.all(|id| {
@@ -105,7 +103,8 @@ impl Image {
                             && partition.row.broker_filter.may_contain(*id)
                     })
                 {
-                    return Err(format!("a filter lacks a broker of {}-{index}", topic.name));
+                    let name = topic.name();
+                    return Err(format!("a filter lacks a broker of {name}-{index}"));
                 }
             }
         }

@@ -216,13 +216,13 @@ impl Image {
     /// How many topics there are.
     #[must_use]
     pub fn topic_count(&self) -> usize {
-        self.topics.topic_count()
+        self.topics.slots.len()
     }
 
     /// How many partitions there are.
     #[must_use]
     pub fn partition_count(&self) -> usize {
-        self.topics.partition_count()
+        self.topics.tallies.partition_count
     }
 
     /// How many partitions have no leader.
@@ -268,7 +268,7 @@ impl Image {
 
     /// All topics with their slots, in the order of the slots.
     pub fn topics_in_slots(&self) -> impl Iterator<Item = (usize, TopicRef<'_>)> + Clone {
-        let slots = self.topics.slot_range();
+        let slots = self.topics.slots.range();
         slots.filter_map(|slot| Some((slot, self.topic_in_slot(slot)?)))
     }
 
@@ -293,9 +293,7 @@ impl Image {
 
     /// All topics in an arbitrary order, which may differ between equal images.
     pub fn topics_unordered(&self) -> impl Iterator<Item = TopicRef<'_>> {
-        self.topics
-            .in_slot_order()
-            .map(|topic| self.topic_ref(topic))
+        self.topics.slots.iter().map(|topic| self.topic_ref(topic))
     }
 
     /// The sorted names of other topics that differ from `name` only in `.` and `_`. Kafka does not
@@ -420,7 +418,7 @@ impl Image {
 
 impl PartialEq for Image {
     fn eq(&self, other: &Self) -> bool {
-        let topics_equal = self.topics.is_same(&other.topics)
+        let topics_equal = self.topics.slots.is_same(&other.topics.slots)
             || (self.topic_count() == other.topic_count()
                 && self.partition_count() == other.partition_count()
                 && self

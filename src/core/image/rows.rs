@@ -265,10 +265,9 @@ impl Topic {
             return;
         };
 
-        while let Ok(next_index) = i32::try_from(self.dense_rows.len()) {
-            let Some(row) = sparse.get(&next_index).copied() else {
-                break;
-            };
+        while let Ok(next_index) = i32::try_from(self.dense_rows.len())
+            && let Some(&row) = sparse.get(&next_index)
+        {
             Arc::make_mut(sparse).remove(&next_index);
             self.dense_rows.push(row);
         }

@@ -207,7 +207,7 @@ impl Image {
     ) -> Option<ScanPosition> {
         let pools = &self.topics.pools;
         let mut checked_count = 0;
-        for slot in from.slot..self.topics.slot_range().end {
+        for slot in from.slot..self.topics.slots.range().end {
             let Some(topic) = self.topics.topic_in_slot(slot) else {
                 continue;
             };
@@ -450,7 +450,7 @@ impl Image {
         from: ScanPosition,
         is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
-        let end_slot = self.topics.slot_range().end;
+        let end_slot = self.topics.slots.range().end;
         let row_filter = RowFilter::Involving(broker);
         let start_slot = from.slot.min(end_slot);
         let candidates = self
@@ -465,7 +465,7 @@ impl Image {
         from: ScanPosition,
         is_wanted: impl Fn(Partition<'a>) -> bool,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'a>)> {
-        let slots = from.slot..self.topics.slot_range().end;
+        let slots = from.slot..self.topics.slots.range().end;
         let candidates = self.scan_slots(row_filter, slots, from.index as usize);
         candidates.filter(move |(_, partition)| is_wanted(partition.state))
     }

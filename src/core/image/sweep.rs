@@ -36,27 +36,28 @@ impl Topics {
             }
             Sweep::Idle => {}
             Sweep::Marking { slot } => self.mark_next_rows(slot),
-            Sweep::Dropping => {
-                // `RareFields` values refer to lists, so their pool is swept first. The other three
-                // pools are joined with `&`, which does not short-circuit, so all three advance in
-                // each call.
-                let pools = &mut self.pools;
-                let is_done = pools
-                    .rare_fields
-                    .drop_next_unmarked::<RareFields>(VALUES_CHECKED_PER_RECORD)
-                    && pools
-                        .broker_lists
-                        .drop_next_unmarked::<[i32]>(VALUES_CHECKED_PER_RECORD)
-                        & pools
-                            .replicas
-                            .drop_next_unmarked::<[i32]>(VALUES_CHECKED_PER_RECORD)
-                        & pools
-                            .directories
-                            .drop_next_unmarked::<[DirectoryRef]>(VALUES_CHECKED_PER_RECORD);
-                if is_done {
-                    self.sweep = Sweep::Idle;
-                }
-            }
+            Sweep::Dropping => self.drop_next_values(),
+        }
+    }
+
+    /// Drops the next unmarked values of the pools, and ends the sweep after the last one.
+    fn drop_next_values(&mut self) {
+        let pools = &mut self.pools;
+        let count = VALUES_CHECKED_PER_RECORD;
+
+        // `RareFields` values refer to lists, so their pool is swept first.
+        if !pools.rare_fields.drop_next_unmarked::<RareFields>(count) {
+            return;
+        }
+
+        // `&=` does not short-circuit, so all three pools advance in each call.
+        let mut is_done = pools.broker_lists.drop_next_unmarked::<[i32]>(count);
+        is_done &= pools.replicas.drop_next_unmarked::<[i32]>(count);
+        is_done &= pools
+            .directories
+            .drop_next_unmarked::<[DirectoryRef]>(count);
+        if is_done {
+            self.sweep = Sweep::Idle;
         }
     }
 
@@ -69,7 +70,7 @@ impl Topics {
 
     /// Whether any pool has grown enough for a new sweep.
     fn is_overgrown(&self) -> bool {
-        let partition_count = self.partition_count();
+        let partition_count = self.tallies.partition_count;
         let pools = &self.pools;
         pools.broker_lists.is_sweep_due(partition_count)
             || pools.replicas.is_sweep_due(partition_count)
@@ -81,8 +82,9 @@ impl Topics {
     /// the last topic, the sweep moves on to dropping the unmarked values.
     fn mark_next_rows(&mut self, mut slot: usize) {
         let mut marked_row_count = 0;
-        while marked_row_count < ROWS_MARKED_PER_RECORD && slot < self.slot_range().end {
-            let (topic, pools) = self.topic_and_pools(slot);
+        while marked_row_count < ROWS_MARKED_PER_RECORD && slot < self.slots.range().end {
+            let topic = self.slots.get(slot);
+            let pools = &mut self.pools;
             for (_, row) in topic.into_iter().flat_map(Topic::rows) {
                 marked_row_count += 1;
                 pools.replicas.mark_live(row.replicas);
@@ -91,7 +93,7 @@ impl Topics {
             }
             slot += 1;
         }
-        if slot < self.slot_range().end {
+        if slot < self.slots.range().end {
             self.sweep = Sweep::Marking { slot };
             return;
         }
@@ -131,7 +133,7 @@ impl Topics {
             rare_fields: pools.rare_fields.empty_marks(),
         };
 
-        for (_, row) in self.in_slot_order().flat_map(Topic::rows) {
+        for (_, row) in self.slots.iter().flat_map(Topic::rows) {
             used_ids.replicas[row.replicas as usize] = true;
             used_ids.lists[isr_list_id(row) as usize] = true;
             used_ids.rare_fields[row.rare_fields as usize] = true;

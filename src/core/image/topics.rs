@@ -51,7 +51,7 @@ impl NewRows {
 /// All topics of an image, with their partitions, indexes and counts.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Topics {
-    slots: Slots<Topic>,
+    pub(super) slots: Slots<Topic>,
     /// For each topic, a Bloom filter that contains the leaders, replicas, and ISR and ELR members
     /// of its partitions.
     pub(super) broker_filters: TopicFilters,
@@ -92,31 +92,8 @@ fn can_collide(name: &str) -> bool {
 }
 
 impl Topics {
-    pub(super) fn topic_count(&self) -> usize {
-        self.slots.len()
-    }
-
-    pub(super) const fn partition_count(&self) -> usize {
-        self.tallies.partition_count
-    }
-
-    /// The topic in a slot, together with the mutable pools.
-    pub(super) fn topic_and_pools(&mut self, slot: usize) -> (Option<&Topic>, &mut Pools) {
-        (self.slots.get(slot), &mut self.pools)
-    }
-
     pub(super) fn topic_in_slot(&self, slot: usize) -> Option<&Topic> {
         self.slots.get(slot)
-    }
-
-    /// The numbers of all slots, used or not.
-    pub(super) fn slot_range(&self) -> std::ops::Range<usize> {
-        self.slots.range()
-    }
-
-    /// The topics in order of their slots.
-    pub(super) fn in_slot_order(&self) -> impl Iterator<Item = &Topic> + Clone {
-        self.slots.iter()
     }
 
     /// The slot of the topic with this name.
@@ -299,20 +276,6 @@ impl Topics {
 
     pub(super) fn by_name(&self, name: &str) -> Option<&Topic> {
         self.topic_in_slot(self.slot_by_name(name)?)
-    }
-
-    /// The topics that may differ between `self` and `other`: for each slot whose memory the two do
-    /// not share, the topic in `self` and the topic in `other`.
-    pub(super) fn unshared_topic_pairs<'a>(
-        &'a self,
-        other: &'a Self,
-    ) -> impl Iterator<Item = (Option<&'a Topic>, Option<&'a Topic>)> {
-        self.slots.unshared_value_pairs(&other.slots)
-    }
-
-    /// Whether `self` and `other` share the memory of all their topics.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
-        self.slots.is_same(&other.slots)
     }
 }
 

@@ -53,7 +53,7 @@ impl TopicChange<'_> {
 pub(super) fn diff<'a>(old: &'a Image, new: &'a Image) -> Vec<TopicChange<'a>> {
     let mut changes = Vec::new();
     let has_same_pool_ids = old.topics.pools.is_prefix_of(&new.topics.pools);
-    for (before, after) in old.topics.unshared_topic_pairs(&new.topics) {
+    for (before, after) in old.topics.slots.unshared_value_pairs(&new.topics.slots) {
         if let Some(before) = before {
             let same_name_topic = match after {
                 // Usually the topic is still in the same slot.

@@ -47,11 +47,9 @@ impl Index {
     pub(in crate::image) fn find(
         &self,
         hash: u64,
-        is_match: impl FnMut(usize) -> bool,
+        mut is_match: impl FnMut(usize) -> bool,
     ) -> Option<usize> {
-        self.shard(hash)
-            .positions(tag_of(hash))
-            .find_position(is_match)
+        self.candidates(hash).find(|position| is_match(*position))
     }
 
     /// All positions with this hash, and possibly a few others.
@@ -238,12 +236,6 @@ struct Positions<'a> {
     slots: &'a [Entry],
     tag: u32,
     slot: usize,
-}
-
-impl Positions<'_> {
-    fn find_position(&mut self, mut is_match: impl FnMut(usize) -> bool) -> Option<usize> {
-        self.find(|position| is_match(*position))
-    }
 }
 
 impl Iterator for Positions<'_> {

@@ -384,11 +384,16 @@ fn images_share_unchanged_memory() {
     let mut moved = change();
     (moved.topic_id, moved.partition_id, moved.leader) = (Uuid::from_u128(1_000), 70, 3);
     after.replay(&moved.into(), Offset(2)).expect("a known row");
-    let slots = before.topics.unshared_topic_pairs(&after.topics).count();
+    let slots = before
+        .topics
+        .slots
+        .unshared_value_pairs(&after.topics.slots)
+        .count();
     assert_eq!(slots, 8, "one chunk of topics");
     let rows: usize = before
         .topics
-        .unshared_topic_pairs(&after.topics)
+        .slots
+        .unshared_value_pairs(&after.topics.slots)
         .filter_map(|(old, new)| Some(old?.unshared_indexes(new?).count()))
         .sum();
     assert_eq!(rows, 36, "one chunk of rows: 64 to 99");
