@@ -123,7 +123,10 @@ impl Node {
             disk: DiskQueue::new(),
             snapshots: Snapshots::new(parts.snapshot_rules, parts.image_end, parts.stored_files),
             registrar: Registrar::new(parts.registration),
-            activation: Activation::new(parts.bootstrap_records, parts.seed),
+            activation: Activation {
+                bootstrap_records: parts.bootstrap_records,
+                seed: parts.seed,
+            },
             leader_stage: LeaderStage::NotLeader,
             standby_prober: PortProber::default(),
             audit: AuditLog::default(),

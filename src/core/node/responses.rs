@@ -4,8 +4,6 @@
 //! normal. Any other error is corruption on the network or on the leader's disk. The batches before
 //! the error are accepted, and the rest is dropped with a warning and fetched again.
 
-use std::fmt::Write as _;
-
 use bytes::Bytes;
 
 use super::interface::PeerAnswer;
@@ -140,11 +138,7 @@ fn next_batch(
 }
 
 fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -61,24 +61,18 @@ impl LogTail {
 
     /// Removes the batches that end after `end`.
     pub(crate) fn truncate(&mut self, end: Offset) {
-        while self.entries.back().is_some_and(|last| last.end > end) {
-            if let Some(entry) = self.entries.pop_back() {
-                self.total_bytes -= entry.batch.len();
-            }
+        while let Some(entry) = self.entries.pop_back_if(|last| last.end > end) {
+            self.total_bytes -= entry.batch.len();
         }
     }
 
     /// Evicts the oldest batches while the size limit is exceeded, but only batches that end at or
     /// before `durable_end`.
     pub(crate) fn trim(&mut self, durable_end: Offset) {
-        while self.total_bytes > self.bytes_max {
-            match self.entries.front() {
-                Some(entry) if entry.end <= durable_end => {
-                    self.total_bytes -= entry.batch.len();
-                    self.entries.pop_front();
-                }
-                _ => return,
-            }
+        while self.total_bytes > self.bytes_max
+            && let Some(entry) = self.entries.pop_front_if(|first| first.end <= durable_end)
+        {
+            self.total_bytes -= entry.batch.len();
         }
     }
 

@@ -17,24 +17,13 @@ use crate::types::{Epoch, SplitMix};
 
 /// The fixed inputs that this node needs each time it becomes the active controller.
 pub(in crate::node) struct Activation {
-    bootstrap_records: Vec<VersionedRecord>,
+    /// The records that the first active controller of an empty log writes.
+    pub(in crate::node) bootstrap_records: Vec<VersionedRecord>,
     /// The seed for the random decisions of the controller.
-    seed: u64,
+    pub(in crate::node) seed: u64,
 }
 
 impl Activation {
-    pub(in crate::node) const fn new(bootstrap: Vec<VersionedRecord>, seed: u64) -> Self {
-        Self {
-            bootstrap_records: bootstrap,
-            seed,
-        }
-    }
-
-    /// The records that the first active controller of an empty log writes.
-    pub(in crate::node) fn bootstrap_records(&self) -> &[VersionedRecord] {
-        &self.bootstrap_records
-    }
-
     /// Creates the unreplicated state, such as broker sessions, with which this node starts as the
     /// active controller of `epoch`.
     pub(super) fn new_soft_state(&self, view: &View<'_>, epoch: Epoch) -> Box<SoftState> {

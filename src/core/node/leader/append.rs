@@ -34,7 +34,7 @@ impl Node {
 
         let voters = self.raft.voter_ids();
         let view = self.view(now, &voters);
-        let bootstrap = self.activation.bootstrap_records();
+        let bootstrap = &self.activation.bootstrap_records;
         let (records, is_atomic) =
             match controller::activation::activation_records(&view, bootstrap) {
                 Ok(activation) => activation,

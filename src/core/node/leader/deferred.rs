@@ -35,13 +35,10 @@ impl<R> DeferredReplies<R> {
 
     /// Removes the next reply whose records are committed.
     pub(crate) fn pop(&mut self, high_watermark: Offset) -> Option<(Ticket, R)> {
-        let (end, ..) = self.queue.front()?;
-        if *end > high_watermark {
-            return None;
-        }
-        self.queue
-            .pop_front()
-            .map(|(_, ticket, reply)| (ticket, reply))
+        let (_, ticket, reply) = self
+            .queue
+            .pop_front_if(|(end, ..)| *end <= high_watermark)?;
+        Some((ticket, reply))
     }
 
     /// Removes all replies and returns their tickets.

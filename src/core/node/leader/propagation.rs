@@ -69,6 +69,7 @@ struct LateBroker {
 
 /// Holds the responses to forwarded admin writes until the brokers have the writes, and tracks the
 /// brokers that are too slow to wait for.
+#[derive(Default)]
 pub(in crate::node) struct Propagation {
     /// The longest wait of a response for the brokers: `kraftd.broker.propagation.wait.ms`.
     wait_limit_ms: u64,
@@ -82,13 +83,10 @@ pub(in crate::node) struct Propagation {
 }
 
 impl Propagation {
-    pub(in crate::node) const fn new(limit_ms: u64) -> Self {
+    pub(in crate::node) fn new(limit_ms: u64) -> Self {
         Self {
             wait_limit_ms: limit_ms,
-            open_requests: BTreeMap::new(),
-            responses_awaiting_fetch: VecDeque::new(),
-            responses_awaiting_apply: VecDeque::new(),
-            late_brokers: BTreeMap::new(),
+            ..Self::default()
         }
     }
 

@@ -45,7 +45,7 @@ impl Node {
         let published = self.metadata.published();
 
         self.propagation.on_commit(now.instant, published);
-        while let Some(reply) = writer.pop_committed(end) {
+        while let Some(reply) = writer.deferred_replies.pop(end) {
             self.propagation
                 .respond(now.instant, reply, published, effects);
         }

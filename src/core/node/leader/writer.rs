@@ -4,7 +4,7 @@
 
 use super::batching::{EncodedRecords, OpenBatch};
 use super::deferred::DeferredReplies;
-use super::forks::{Fork, Forks};
+use super::forks::Forks;
 use crate::controller::Reply;
 use crate::image::replayer::BadRecord;
 use crate::node::load::replayer::NodeImage;
@@ -12,7 +12,6 @@ use crate::node::metadata::Metadata;
 use crate::raft::Proposal;
 use crate::records::batch::BatchBuilder;
 use crate::records::{DecodeError, VersionedRecord};
-use crate::types::statistics::Series;
 use crate::types::{ApiError, Epoch, Instant, Now, Offset, Ticket};
 
 /// A batch of this size no longer waits for further decisions to join it.
@@ -34,9 +33,9 @@ pub(in crate::node) struct Writer {
     linger_ms: u64,
     /// Decided and replayed records that raft does not have yet.
     open_batch: Option<OpenBatch>,
-    forks: Forks,
+    pub(in crate::node) forks: Forks,
     /// The replies that wait for a commit.
-    deferred_replies: DeferredReplies<Result<Reply, ApiError>>,
+    pub(super) deferred_replies: DeferredReplies<Result<Reply, ApiError>>,
 }
 
 impl Writer {
@@ -188,22 +187,6 @@ impl Writer {
         let (ticket, result) = reply;
         self.deferred_replies.push(end, ticket, result);
         None
-    }
-
-    /// Handles the commit of the records below `end`, and returns the saved image after the newest
-    /// committed batch. See [`Forks::commit`].
-    pub(in crate::node) fn commit(
-        &mut self,
-        end: Offset,
-        now: Instant,
-        latency_ms: &mut Series,
-    ) -> Option<Fork> {
-        self.forks.commit(end, now, latency_ms)
-    }
-
-    /// Removes the next reply that depends only on the records below `end`.
-    pub(super) fn pop_committed(&mut self, end: Offset) -> Option<DecidedReply> {
-        self.deferred_replies.pop(end)
     }
 
     /// The base offset of the open batch, if there is one. Raft has only the records below it.

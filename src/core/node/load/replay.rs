@@ -27,7 +27,7 @@ impl Node {
         policy.check_image(self.metadata.working().image())?;
 
         if self.raft.log_end() == Offset::ZERO {
-            for bootstrap_record in self.activation.bootstrap_records() {
+            for bootstrap_record in &self.activation.bootstrap_records {
                 policy.check_record(&bootstrap_record.record)?;
             }
         }
@@ -110,7 +110,8 @@ impl Node {
         // The leader has saved a copy of the image for each of its metadata batches. Control
         // batches have no copy, because they do not change the image.
         let mut committed_image = self.metadata.committed().clone();
-        if let Some(fork) = writer.commit(end, now.instant, &mut self.counters.commit_ms) {
+        let latency_ms = &mut self.counters.commit_ms;
+        if let Some(fork) = writer.forks.commit(end, now.instant, latency_ms) {
             committed_image = fork.image;
             self.snapshots.add_committed_bytes(fork.bytes);
         }

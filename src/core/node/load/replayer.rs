@@ -118,7 +118,12 @@ impl NodeImage {
         record: &Record,
         offset: Offset,
     ) -> Result<(), BadRecord> {
-        let mut visitor = NodeVisitor::new(self.policy, &mut self.features_end, None);
+        let mut visitor = NodeVisitor {
+            policy: self.policy,
+            features_before: None,
+            features_end: &mut self.features_end,
+            elections: None,
+        };
         self.replayer.visit(Ok(record), offset, &mut visitor)
     }
 
@@ -159,8 +164,12 @@ impl NodeImage {
         }
 
         let mut elections = Vec::new();
-        let mut visitor =
-            NodeVisitor::new(self.policy, &mut self.features_end, Some(&mut elections));
+        let mut visitor = NodeVisitor {
+            policy: self.policy,
+            features_before: None,
+            features_end: &mut self.features_end,
+            elections: Some(&mut elections),
+        };
         let replay_result = self.replayer.replay_batch(batch, &mut visitor);
         replay_result.map_err(|bad_record| (bad_record.offset, bad_record.to_string()))?;
 
@@ -182,21 +191,6 @@ struct NodeVisitor<'a> {
     features_end: &'a mut Offset,
     /// Collects the elections of partition leaders, if the caller wants them.
     elections: Option<&'a mut Vec<ReplayedElection>>,
-}
-
-impl<'a> NodeVisitor<'a> {
-    const fn new(
-        policy: ReplayPolicy,
-        features_end: &'a mut Offset,
-        elected: Option<&'a mut Vec<ReplayedElection>>,
-    ) -> Self {
-        Self {
-            policy,
-            features_before: None,
-            features_end,
-            elections: elected,
-        }
-    }
 }
 
 impl Visitor for NodeVisitor<'_> {

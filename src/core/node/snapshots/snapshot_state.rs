@@ -17,7 +17,7 @@ const BURST_COMMIT_BYTES_MIN: u64 = 32 << 10;
 const BURST_ENDS_AFTER_MS: u64 = 700;
 
 /// The configs that determine when snapshots are written and deleted.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct SnapshotRules {
     /// A snapshot is due after this many committed bytes:
     /// `metadata.log.max.record.bytes.between.snapshots`.
@@ -29,6 +29,7 @@ pub struct SnapshotRules {
 }
 
 /// The snapshots of a node: those on disk, those in progress, and when the next one is due.
+#[derive(Default)]
 pub(in crate::node) struct Snapshots {
     pub(super) rules: SnapshotRules,
     /// The bytes that were committed since the newest snapshot.
@@ -69,29 +70,16 @@ pub(in crate::node) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(in crate::node) const fn new(
+    pub(in crate::node) fn new(
         rules: SnapshotRules,
         newest_end: Offset,
         stored: StoredFiles,
     ) -> Self {
         Self {
             rules,
-            bytes_since_snapshot: 0,
-            bytes_at_last_check: 0,
-            burst_ends_at: Instant(0),
             newest_end,
-            last_snapshot_at: None,
-            is_requested: false,
-            is_writing: false,
-            retry_at: None,
             stored_files: stored,
-            pending_log_start: None,
-            retention_check_at: None,
-            fetched_at: None,
-            is_disk_full: false,
-            has_reported_unknown_fields: false,
-            is_loading: false,
-            last_written: None,
+            ..Self::default()
         }
     }
 
