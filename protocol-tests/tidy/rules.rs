@@ -98,7 +98,8 @@ core/raft/extensions/conflict.rs | the time that names a conflict
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
 shell/client/brokers/log_ends/extents.rs | the age of messages
-core/raft/extensions/status.rs shell/wire/raft/local_status.rs | the clock in a node's status
+core/raft/extensions/procedures/status.rs | the clock in a node's status
+shell/wire/raft/local_status.rs | the clock in a node's status
 shell/net/oauth/ shell/net/tls/ runtime/security.rs runtime/client.rs | validity periods
 shell/server/login.rs shell/client/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens

@@ -72,21 +72,13 @@ impl CheckedState {
             && keeps_epoch_start
             && (next.snapshot == self.snapshot || is_new_snapshot_valid)
     }
-}
 
-/// Checks the state after each input, and its change since the previous input.
-#[derive(Debug, Default)]
-pub(super) struct InvariantChecker {
-    previous: Option<CheckedState>,
-}
-
-impl InvariantChecker {
-    /// Panics if an invariant is violated: that is a bug, and a restart is safer than continuing.
-    pub(super) fn check(&mut self, state: CheckedState) {
-        let previous = self.previous.replace(state);
+    /// Panics if this state is invalid, or cannot follow the `previous` one: that is a bug, and a
+    /// restart is safer than continuing.
+    pub(super) fn check(self, previous: Option<Self>) {
         assert!(
-            state.is_valid() && previous.is_none_or(|previous| previous.may_become(&state)),
-            "{previous:?} -> {state:?}"
+            self.is_valid() && previous.is_none_or(|previous| previous.may_become(&self)),
+            "{previous:?} -> {self:?}"
         );
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::boot::Boot;
 use super::calls::Calls;
-use super::check::InvariantChecker;
+use super::check::CheckedState;
 use super::config::RaftConfig;
 use super::extensions::Extensions;
 use super::follower::state::FetchState;
@@ -52,7 +52,8 @@ pub struct Raft {
     has_started: bool,
     /// Inputs that wait until the election state is on disk.
     deferred: VecDeque<Input>,
-    invariants: InvariantChecker,
+    /// The state after the previous input, for the check of the invariants.
+    last_checked: Option<CheckedState>,
 }
 
 /// Counts failed elections, to lengthen the backoff and to log repeated attempts only at DEBUG.
@@ -118,7 +119,7 @@ impl Raft {
             extensions,
             has_started: false,
             deferred: VecDeque::new(),
-            invariants: InvariantChecker::default(),
+            last_checked: None,
         };
         raft.restore_role(stored, now);
         raft
@@ -152,7 +153,8 @@ impl Raft {
         if quorum_changed {
             self.report_quorum_change(outputs);
         }
-        self.invariants.check(self.checked_state());
+        let state = self.checked_state();
+        state.check(self.last_checked.replace(state));
     }
 
     /// When to call [`Self::handle`] with [`Input::WakeUp`] at the latest.

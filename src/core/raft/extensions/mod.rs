@@ -37,7 +37,6 @@ mod preference;
 mod procedures;
 pub(super) mod recovery;
 mod restore;
-mod status;
 
 use self::avoidance::LeaderAvoidance;
 use self::conflict::ConflictDetector;
