@@ -5,7 +5,6 @@
 
 use super::calls::backoff::BackoffCause;
 use super::calls::{Call, CallKind};
-use super::follower::download::SnapshotPart;
 use super::follower::rejection::Rejection;
 use super::input::LoadedSnapshot;
 use super::log::LogComparison;
@@ -192,8 +191,7 @@ impl Raft {
         let Some(mut follower) = self.as_follower() else {
             return;
         };
-        let requested = SnapshotPart { id, position };
-        if follower.accept_snapshot_part(call.peer, requested, response, step) {
+        if follower.accept_snapshot_part(call.peer, id, position, response, step) {
             self.on_valid_response(now);
         }
     }

@@ -553,16 +553,7 @@ impl Response {
                 Self::BeginQuorumEpoch(SimpleResponse::new(error, hint))
             }
             Request::EndQuorumEpoch(_) => Self::EndQuorumEpoch(SimpleResponse::new(error, hint)),
-            Request::Fetch(_) => Self::Fetch(FetchResponse {
-                error,
-                hint,
-                high_watermark: -1,
-                log_start: Offset::ZERO,
-                diverging: None,
-                snapshot: None,
-                records: Bytes::new(),
-                leader: LeaderNote::default(),
-            }),
+            Request::Fetch(_) => Self::Fetch(FetchResponse::empty(error, hint, Offset::ZERO)),
             Request::FetchSnapshot(fetch) => Self::FetchSnapshot(FetchSnapshotResponse {
                 error,
                 hint,

@@ -77,7 +77,7 @@ pub(super) struct Candidate {
 }
 
 /// A voter or an observer that fetches from the leader.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Follower {
     pub(super) leader: NodeId,
     pub(super) leader_endpoints: Vec<Endpoint>,
@@ -181,13 +181,7 @@ impl Follower {
             leader_endpoints,
             voted,
             deadline,
-            has_fetched: false,
-            valid_response_at: None,
-            first_partial_fetch: None,
-            partial_response_at: None,
-            voter_update: VoterUpdateTimer::default(),
-            leader_liveness: LeaderLiveness::default(),
-            fetch_monitor: FetchMonitor::default(),
+            ..Self::default()
         }
     }
 

@@ -104,17 +104,10 @@ impl QuorumDiscovery {
         for server in &self.pending_servers {
             if calls.can_send_to(server.name, now) {
                 let kind = CallKind::Probe(Probe::OtherQuorum);
-                let query =
-                    Request::status_query_in_epoch_0(state.config.request_cluster_id(), None)
-                        .into();
-                calls.send(
-                    server.clone(),
-                    kind,
-                    query,
-                    state.config,
-                    state.voters,
-                    step,
-                );
+                let cluster_id = state.config.request_cluster_id();
+                let query = Request::status_query_in_epoch_0(cluster_id, None).into();
+                let peer = server.clone();
+                calls.send(peer, kind, query, state.config, state.voters, step);
             }
         }
         false

@@ -20,14 +20,6 @@ use crate::types::{Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 /// A larger snapshot is invalid. No metadata snapshot comes near these 64 GiB.
 const SNAPSHOT_BYTES_MAX: u64 = 1 << 36;
 
-/// The part of a snapshot that a FetchSnapshot request has asked for.
-#[derive(Clone, Copy)]
-pub(in crate::raft) struct SnapshotPart {
-    pub(in crate::raft) id: OffsetAndEpoch,
-    /// The position of the part's first byte in the file.
-    pub(in crate::raft) position: u64,
-}
-
 impl FollowerContext<'_> {
     /// Begins to download the snapshot that the leader has named in its fetch response.
     pub(super) fn begin_download(&mut self, id: OffsetAndEpoch) -> Result<(), Rejection> {
@@ -96,11 +88,11 @@ impl FollowerContext<'_> {
     pub(in crate::raft) fn accept_snapshot_part(
         &mut self,
         peer: PeerName,
-        requested: SnapshotPart,
+        id: OffsetAndEpoch,
+        position: u64,
         response: FetchSnapshotResponse,
         step: &mut Step,
     ) -> bool {
-        let SnapshotPart { id, position } = requested;
         let awaits_part = |download: &SnapshotDownload| {
             download.id == id && download.next_position() == Some(position)
         };

@@ -9,7 +9,7 @@ pub(super) mod download;
 pub(super) mod rejection;
 pub(super) mod state;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use self::rejection::Rejection;
 use self::state::FetchState;
@@ -278,9 +278,5 @@ fn concatenate(mut batches: Vec<Bytes>) -> Bytes {
         return only;
     }
 
-    let mut buffer = BytesMut::with_capacity(batches.iter().map(Bytes::len).sum());
-    for batch in &batches {
-        buffer.extend_from_slice(batch);
-    }
-    buffer.freeze()
+    batches.concat().into()
 }

@@ -15,7 +15,7 @@ struct VoterContact {
 }
 
 /// Tracks whether a majority of the voters still fetches from this leader.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CheckQuorum {
     /// All voters except the leader.
     voters: BTreeMap<NodeId, VoterContact>,
@@ -31,11 +31,8 @@ pub(super) struct CheckQuorum {
 impl CheckQuorum {
     pub(super) fn new(fetch_timeout_ms: u64) -> Self {
         Self {
-            voters: BTreeMap::new(),
-            is_leader_a_voter: false,
             fetch_timeout_ms,
-            fetches_expected_from: Instant(0),
-            resign_at: None,
+            ..Self::default()
         }
     }
 

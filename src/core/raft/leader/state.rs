@@ -18,7 +18,7 @@ use crate::types::{Instant, NodeId, Offset, ReplicaKey};
 const FSYNCS_PER_WRITE_MAX: u64 = 8;
 
 /// The state of the leader of the current epoch.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::raft) struct Leader {
     /// The voters that have elected this leader.
     pub(super) granting_voters: Vec<NodeId>,
@@ -72,20 +72,10 @@ impl Leader {
 
         Self {
             granting_voters: votes.granted,
-            epoch_start: None,
-            has_committed_in_epoch: false,
-            progress: ReplicaProgress::default(),
-            waiting_fetches: WaitingFetches::default(),
             check_quorum,
-            voter_changes: VoterChanges::default(),
-            resignation: None,
             is_unproven: votes.has_unproven_vote,
             claims_expected_until: now,
-            end_at_later_claim: None,
-            commit_without_disk_ms: 0,
-            write_stream: WriteStream::default(),
-            directory_claims: StaticVoterClaims::default(),
-            known_commits: KnownCommits::default(),
+            ..Self::default()
         }
     }
 

@@ -28,7 +28,7 @@ pub(super) enum VoterSetSource {
 
 /// The voter sets and kraft.versions in the local log. Older ones are kept, because a truncation
 /// undoes records, and a snapshot needs the state at its end offset.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Voters {
     /// The voters in `controller.quorum.voters`. They apply while the log has no voter set.
     static_voters: Vec<VoterNode>,
@@ -53,11 +53,7 @@ impl Voters {
     ) -> Self {
         let mut voters = Self {
             static_voters,
-            sets: Vec::new(),
-            versions: Vec::new(),
-            has_changed: false,
-            shared_ids: BTreeSet::new(),
-            tries_advertised_address: false,
+            ..Self::default()
         };
         for (offset, record) in control {
             voters.apply(offset, record);
