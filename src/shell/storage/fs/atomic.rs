@@ -2,7 +2,7 @@
 //! only regular files.
 
 use std::io::{ErrorKind, Read as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::file::File;
 use super::mounted::{Kind, Mode};
@@ -23,9 +23,7 @@ pub(crate) fn replace_with(
     path: &Path,
     write: impl FnOnce(&mut File) -> std::io::Result<()>,
 ) -> Result<File> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
+    let temporary = path.with_added_extension("tmp");
 
     let mut file =
         File::open_as(&temporary, Mode::Truncate(0o644)).context("create", &temporary)?;

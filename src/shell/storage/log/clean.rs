@@ -128,8 +128,7 @@ impl Log {
         // Make this rename durable before the next segment is renamed. If the renames reached the
         // disk out of order, the gap would look like a lost segment.
         atomic::sync_dir(&self.dir)?;
-        for extension in ["index", "timeindex"] {
-            let path = segment.path.with_extension(extension);
+        for path in index_paths(&segment.path) {
             retire(&path, &mut retired.segment_files)?;
         }
         Ok(())
@@ -171,9 +170,7 @@ fn start_epochs_at(epochs: &mut Vec<(Epoch, Offset)>, log_start: Offset) -> bool
 
 /// Renames the file to `*.deleted` if it exists, and adds the new path to `retired`.
 fn retire(path: &Path, retired: &mut Vec<PathBuf>) -> Result<()> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".deleted");
-    let new_path = PathBuf::from(name);
+    let new_path = path.with_added_extension("deleted");
     match fs::rename(path, &new_path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         result => {

@@ -197,7 +197,7 @@ impl IndexFiles {
     }
 }
 
-fn index_paths(segment_path: &Path) -> [PathBuf; 2] {
+pub(super) fn index_paths(segment_path: &Path) -> [PathBuf; 2] {
     ["index", "timeindex"].map(|extension| segment_path.with_extension(extension))
 }
 

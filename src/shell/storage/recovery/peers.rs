@@ -3,9 +3,10 @@
 //! other voter.
 
 use kraftd_core::raft::{ControlRecord, VoterNode};
-use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
+use kraftd_core::types::NodeId;
 
 use super::{RecoveryPlan, RepairOptions, last_voter_set};
+use crate::storage::backup::rebuild::Quorum;
 
 impl RecoveryPlan {
     /// The voters of a dynamic quorum, from all readable files and records, including those after
@@ -31,7 +32,7 @@ impl RecoveryPlan {
         if !has_other_node(&voters) && is_dynamic {
             for id in self.ids_from_elections().chain([local_id]) {
                 if voters.iter().all(|voter| voter.key.id != id) {
-                    voters.push(voter_without_address(id));
+                    voters.push(Quorum::voter_without_address(id));
                 }
             }
         }
@@ -87,14 +88,5 @@ impl RecoveryPlan {
     /// other controllers.
     pub(super) fn log_omits_known_peers(&self, options: RepairOptions) -> bool {
         self.is_only_voter_of_log() && self.has_peers(options)
-    }
-}
-
-fn voter_without_address(id: NodeId) -> VoterNode {
-    let directory = Uuid::nil();
-    VoterNode {
-        key: ReplicaKey { id, directory },
-        endpoints: Vec::new(),
-        kraft_versions: (0, 1),
     }
 }

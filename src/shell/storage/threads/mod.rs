@@ -76,7 +76,7 @@ impl Disk {
         let writer = Writer {
             started_at: clock(),
             completions,
-            read_thread: Some((reads.clone(), JoinOnDrop::new(read_thread))),
+            read_thread: Some((reads.clone(), JoinOnDrop(Some(read_thread)))),
             snapshot_thread: None,
             snapshot_check_thread: None,
             store,
@@ -259,6 +259,6 @@ impl Writer {
             }
             completions.run(job);
         });
-        thread.map(JoinOnDrop::new)
+        Ok(JoinOnDrop(Some(thread?)))
     }
 }

@@ -17,13 +17,7 @@ pub(super) fn spawn(
 
 /// The handle of a thread. Dropping it waits for the thread to end.
 #[derive(Debug)]
-pub(super) struct JoinOnDrop(Option<JoinHandle<()>>);
-
-impl JoinOnDrop {
-    pub(super) const fn new(thread: JoinHandle<()>) -> Self {
-        Self(Some(thread))
-    }
-}
+pub(super) struct JoinOnDrop(pub(super) Option<JoinHandle<()>>);
 
 impl Drop for JoinOnDrop {
     fn drop(&mut self) {
