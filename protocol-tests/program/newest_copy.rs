@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use kraftd::observer::source::past::{self, At};
+use kraftd_core::raft::VoterNode;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{FeatureLevelRecord, Record, TopicRecord};
 use kraftd_core::types::features::METADATA_VERSION;
@@ -108,7 +109,7 @@ impl History {
                 voters: Vec::from_iter(
                     (0..self.logs.len() as i32)
                         .map(NodeId)
-                        .map(Quorum::voter_without_address),
+                        .map(VoterNode::without_address),
                 ),
                 epoch: Epoch(LAST_EPOCH + rng.below(5) as i32),
             },

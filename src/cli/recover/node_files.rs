@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, anyhow, bail};
+use kraftd_core::raft::VoterNode;
 use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, OneLine};
 use kraftd_shell::config::Finding;
@@ -66,7 +67,7 @@ pub(super) fn current_quorum(files: &Files) -> Quorum {
             .into_iter()
             .map(|(id, address)| (id, Some(address)));
         for (id, address) in static_voters.chain([(*id, file.controller_address())]) {
-            let mut voter = Quorum::voter_without_address(id);
+            let mut voter = VoterNode::without_address(id);
             voter
                 .endpoints
                 .extend(address.map(|address| (listener.clone(), address.host, address.port)));

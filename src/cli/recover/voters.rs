@@ -61,7 +61,7 @@ impl VoterArgs {
             let old_voter = old_quorum.voters.iter().find(|voter| voter.key.id == id);
             let mut voter = old_voter
                 .cloned()
-                .unwrap_or_else(|| Quorum::voter_without_address(id));
+                .unwrap_or_else(|| VoterNode::without_address(id));
             voter.key.directory = random_id();
             if let Some(HostPort { host, port }) = address {
                 // One listener is enough, because a voter reports its other listeners to the first

@@ -315,6 +315,20 @@ pub struct VoterNode {
     pub kraft_versions: (u16, u16),
 }
 
+impl VoterNode {
+    /// Builds a voter from its node id alone, without a directory id or endpoints.
+    pub const fn without_address(id: NodeId) -> Self {
+        Self {
+            key: ReplicaKey {
+                id,
+                directory: UNKNOWN_DIRECTORY,
+            },
+            endpoints: Vec::new(),
+            kraft_versions: (0, 1),
+        }
+    }
+}
+
 /// The current epoch and leader, which every Raft response reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeaderHint {

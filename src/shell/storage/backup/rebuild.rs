@@ -5,7 +5,7 @@ use std::path::Path;
 use kraftd_core::disk::control;
 use kraftd_core::raft::{ControlRecord, QuorumState, VoterNode};
 use kraftd_core::records::VersionedRecord;
-use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
+use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
 
 use super::files::create_private_dirs;
 use crate::storage::fault::{IoContext as _, Result};
@@ -80,24 +80,8 @@ impl Quorum {
         self.kraft_version == 0
     }
 
-    /// Builds a voter from its node id alone, without a directory id or endpoints.
-    pub const fn voter_without_address(id: NodeId) -> VoterNode {
-        VoterNode {
-            key: ReplicaKey {
-                id,
-                directory: Uuid::nil(),
-            },
-            endpoints: Vec::new(),
-            kraft_versions: (0, 1),
-        }
-    }
-
     fn set_static_voters(&mut self, ids: &[NodeId]) {
-        self.voters = ids
-            .iter()
-            .copied()
-            .map(Self::voter_without_address)
-            .collect();
+        self.voters = Vec::from_iter(ids.iter().copied().map(VoterNode::without_address));
     }
 
     fn apply(&mut self, record: ControlRecord) {

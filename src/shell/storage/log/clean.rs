@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
-use super::index::Index;
+use super::index::{Index, index_paths};
 use super::segment::Segment;
 use super::{IndexFiles, Log, atomic, epoch_checkpoint, truncate_and_sync};
 use crate::storage::fault::{IoContext as _, Result};

@@ -6,7 +6,6 @@ use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::types::NodeId;
 
 use super::{RecoveryPlan, RepairOptions, last_voter_set};
-use crate::storage::backup::rebuild::Quorum;
 
 impl RecoveryPlan {
     /// The voters of a dynamic quorum, from all readable files and records, including those after
@@ -32,7 +31,7 @@ impl RecoveryPlan {
         if !has_other_node(&voters) && is_dynamic {
             for id in self.ids_from_elections().chain([local_id]) {
                 if voters.iter().all(|voter| voter.key.id != id) {
-                    voters.push(Quorum::voter_without_address(id));
+                    voters.push(VoterNode::without_address(id));
                 }
             }
         }
