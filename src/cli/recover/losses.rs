@@ -53,11 +53,13 @@ impl Losses {
 
     fn add(&mut self, change: &Change) {
         self.total += 1;
+
         match change {
             _ if !counts_as_loss(change) => {}
             // The line of the topic stands for its configs.
             Change::Config(config) if config.kind == ConfigKind::WithTopic => {}
             Change::Broker(_, broker) if broker.both().is_some() => self.changed_broker_count += 1,
+
             Change::Partition(partition) => {
                 let topic = partition.topic.clone();
                 let counter = match partition.values.both() {
@@ -69,6 +71,7 @@ impl Losses {
                 };
                 *counter += 1;
             }
+
             _ => {
                 let sentence = Sentence::of(change);
                 let line = match sentence.subject {

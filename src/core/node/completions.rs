@@ -35,12 +35,14 @@ impl Node {
                 self.handle_durable_write(now, token, effects);
                 self.handle_moved_log_start(now, removed_bytes, effects);
             }
+
             Completion::SnapshotPartWritten { id, end } => {
                 self.drive_raft(now, Input::SnapshotPartWritten { id, end }, effects);
             }
             Completion::SnapshotReceived { id, outcome } => {
                 self.handle_received_snapshot(now, id, outcome, effects);
             }
+
             Completion::Read { token, batches } => {
                 self.handle_completed_read(now, token, batches, effects)
             }
@@ -50,6 +52,7 @@ impl Node {
                     None => self.halt_for_unexpected_completion(token, effects),
                 }
             }
+
             Completion::SnapshotWritten { stored, free_bytes } => {
                 self.snapshots.stored_files.free_bytes = free_bytes;
                 self.handle_written_snapshot(now, stored, effects);
@@ -57,6 +60,7 @@ impl Node {
             Completion::SnapshotNotWritten { id, reason } => {
                 self.snapshots.on_write_failure(now.instant, id, &reason);
             }
+
             Completion::Closed => {}
             Completion::Failed(reason) => self.halt(reason, None, effects),
         }

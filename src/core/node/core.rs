@@ -495,6 +495,7 @@ impl Node {
                 Output::Write { token, write, then } => {
                     self.submit_write(token, write, then, effects)
                 }
+
                 Output::Reply { ticket, response } => {
                     self.send_raft_response(now, ticket, response, effects)
                 }
@@ -523,11 +524,13 @@ impl Node {
                     self.disk
                         .serve_snapshot(ticket, response, position, max_bytes, effects);
                 }
+
                 Output::Send { call, to, request } => {
                     effects.push(Effect::Send { call, to, request })
                 }
                 Output::Hangup(peer) => effects.push(Effect::Hangup(peer)),
                 Output::KeepOpen(peers) => effects.push(Effect::KeepOpen(peers)),
+
                 Output::WriteSnapshotPart {
                     id,
                     position,
@@ -539,6 +542,7 @@ impl Node {
                     bytes,
                     size,
                 }))),
+
                 Output::QuorumChanged => self.handle_quorum_change(now, effects),
                 Output::Committed(end) => self.handle_commit(now, end, effects),
                 Output::BecameLeader { epoch } => {
@@ -546,6 +550,7 @@ impl Node {
                     self.continue_replay(now, effects);
                 }
                 Output::LostLeadership { .. } => self.lose_leadership(effects),
+
                 Output::TwoLeaders { epoch, leaders } => {
                     return self.halt(two_leaders_message(epoch, leaders), None, effects);
                 }

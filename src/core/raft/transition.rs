@@ -192,6 +192,7 @@ impl Raft {
                 };
                 (epoch, Role::Unattached(unattached))
             }
+
             Transition::Prospective { backoff_ms } => {
                 let mut prospective = self.build_prospective(now);
                 if backoff_ms > 0 {
@@ -204,6 +205,7 @@ impl Raft {
                 let candidate = self.build_candidate(now);
                 (self.epoch.next(), Role::Candidate(candidate))
             }
+
             Transition::Follower {
                 epoch,
                 leader,
@@ -214,6 +216,7 @@ impl Raft {
                 let follower = Follower::new(leader, endpoints, self.vote_in(epoch), deadline);
                 (epoch, Role::Follower(follower))
             }
+
             Transition::Leader(votes) => {
                 self.failed_elections.lost_in_a_row = 0;
                 let leader = Leader::new(votes, &self.config, &self.voters, now);
@@ -227,6 +230,7 @@ impl Raft {
                     Role::Resigned(Resigned::new(deadline, preferred)),
                 )
             }
+
             Transition::FastElection => {
                 let prospective = self.build_fast_prospective(now);
                 (self.epoch, Role::Prospective(prospective))

@@ -233,6 +233,7 @@ pub(crate) fn find_later_batch(
         else {
             continue;
         };
+
         let is_torn = has_commit_mark
             && has_unwritten_sector(file, *bytes, position..batch_position, expected_offset)?;
         return Ok(Some(LaterBatch {

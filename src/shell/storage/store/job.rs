@@ -78,6 +78,7 @@ impl Reader {
                 until,
                 max_bytes,
             },
+
             Command::ReadSnapshot {
                 token,
                 id,
@@ -90,6 +91,7 @@ impl Reader {
                 position,
                 max_bytes,
             },
+
             _ => return None,
         }))
     }
@@ -130,6 +132,7 @@ impl Job {
                 let batches = log.read(from, until, max_bytes)?;
                 Completion::Read { token, batches }
             }
+
             Work::ReadSnapshot {
                 dir,
                 token,
@@ -143,6 +146,7 @@ impl Job {
                     .unwrap_or_else(|fault| SnapshotChunk::Failed(fault.to_string()));
                 Completion::SnapshotRead { token, chunk }
             }
+
             Work::WriteSnapshot {
                 dir,
                 order,
@@ -165,6 +169,7 @@ impl Job {
                     reason: fault.to_string(),
                 },
             },
+
             Work::CheckSnapshot(dir, id, fetched_snapshot) => {
                 let outcome = fetched_snapshot.finish(&dir)?;
                 Completion::SnapshotReceived { id, outcome }

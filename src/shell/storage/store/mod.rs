@@ -458,10 +458,12 @@ impl Store {
                 self.fetched_snapshot = Some(incoming_snapshot);
                 on_completion(Completion::SnapshotPartWritten { id, end });
             }
+
             PartOutcome::Rejected(reason) => {
                 let outcome = Err(reason);
                 on_completion(Completion::SnapshotReceived { id, outcome });
             }
+
             PartOutcome::Complete(complete_snapshot) => {
                 on_job(Job(Work::CheckSnapshot(
                     self.dir.clone(),
