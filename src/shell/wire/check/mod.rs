@@ -657,7 +657,7 @@ pub(crate) mod tests {
     macro_rules! every_message {
         ($then:ident($($argument:expr),*)) => {
             $then::<m::FetchRequest>(&shapes::FETCH, 4..=18, $($argument),*);
-            $then::<m::ApiVersionsRequest>(&shapes::API_VERSIONS, 0..=4, $($argument),*);
+            $then::<m::ApiVersionsRequest>(&shapes::API_VERSIONS, 0..=5, $($argument),*);
             $then::<m::CreateTopicsRequest>(&shapes::CREATE_TOPICS, 2..=7, $($argument),*);
             $then::<m::DeleteTopicsRequest>(&shapes::DELETE_TOPICS, 1..=6, $($argument),*);
             $then::<m::DescribeAclsRequest>(&shapes::DESCRIBE_ACLS, 1..=3, $($argument),*);
@@ -686,17 +686,19 @@ pub(crate) mod tests {
             $then::<m::BrokerRegistrationRequest>(
                 &shapes::BROKER_REGISTRATION, 0..=4, $($argument),*
             );
-            $then::<m::BrokerHeartbeatRequest>(&shapes::BROKER_HEARTBEAT, 0..=1, $($argument),*);
+            $then::<m::BrokerHeartbeatRequest>(&shapes::BROKER_HEARTBEAT, 0..=2, $($argument),*);
             $then::<m::SaslHandshakeRequest>(&shapes::SASL_HANDSHAKE, 0..=1, $($argument),*);
             $then::<m::SaslAuthenticateRequest>(&shapes::SASL_AUTHENTICATE, 0..=2, $($argument),*);
             $then::<m::UnregisterBrokerRequest>(&shapes::UNREGISTER_BROKER, 0..=0, $($argument),*);
+            $then::<m::UnregisterControllerRequest>(
+                &shapes::UNREGISTER_CONTROLLER, 0..=0, $($argument),*);
             $then::<m::AllocateProducerIdsRequest>(
                 &shapes::ALLOCATE_PRODUCER_IDS, 0..=0, $($argument),*);
             $then::<m::ControllerRegistrationRequest>(
                 &shapes::CONTROLLER_REGISTRATION, 0..=0, $($argument),*);
             $then::<m::AssignReplicasToDirsRequest>(
                 &shapes::ASSIGN_REPLICAS_TO_DIRS, 0..=0, $($argument),*);
-            $then::<m::AddRaftVoterRequest>(&shapes::ADD_RAFT_VOTER, 0..=0, $($argument),*);
+            $then::<m::AddRaftVoterRequest>(&shapes::ADD_RAFT_VOTER, 0..=1, $($argument),*);
             $then::<m::RemoveRaftVoterRequest>(&shapes::REMOVE_RAFT_VOTER, 0..=0, $($argument),*);
             $then::<m::UpdateRaftVoterRequest>(&shapes::UPDATE_RAFT_VOTER, 0..=0, $($argument),*);
             $then::<m::FetchResponse>(&shapes::FETCH_RESPONSE, 4..=18, $($argument),*);
@@ -709,7 +711,7 @@ pub(crate) mod tests {
             $then::<m::EndQuorumEpochResponse>(
                 &shapes::QUORUM_EPOCH_RESPONSE, 0..=1, $($argument),*
             );
-            $then::<m::ApiVersionsResponse>(&shapes::API_VERSIONS_RESPONSE, 0..=4, $($argument),*);
+            $then::<m::ApiVersionsResponse>(&shapes::API_VERSIONS_RESPONSE, 0..=5, $($argument),*);
             $then::<m::AddRaftVoterResponse>(&shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
             $then::<m::RemoveRaftVoterResponse>(&shapes::ERROR_RESPONSE, 0..=0, $($argument),*);
             $then::<m::ControllerRegistrationResponse>(
