@@ -61,10 +61,9 @@ mod world;
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
+use campaign::{Case, Score, campaign};
 // `requests` finds these in the root of both crates.
 use kraftd_core::{controller, image, types};
-
-use campaign::{Case, Score, campaign};
 use scenarios::Scenario;
 
 #[global_allocator]

@@ -52,6 +52,7 @@ use kraftd_core::node::{Event, Node};
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::Offset;
 use kraftd_shell::config::Config;
+pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
 use kraftd_shell::config::moved::AUTHORIZER;
 pub use kraftd_shell::server::LogLevels;
 use kraftd_shell::server::{self, Listening, OpenFiles};
@@ -60,8 +61,6 @@ use kraftd_shell::storage::{RESTORE_ADVICE, RepairOptions};
 pub use progress::PROGRESS_PERIOD;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
-
-pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
 
 pub use self::client::{Client, ClientWarning};
 use self::clock::Clock;

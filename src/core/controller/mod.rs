@@ -169,24 +169,23 @@ mod unfinished;
 mod view;
 pub mod works;
 
-pub use self::view::{Context, View};
 use std::hash::Hash;
 
 use indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 
+pub use self::brokers::heartbeat::BrokerRollback;
+pub use self::dispatch::{decide, is_refused_at_once, on_rejected_for_overload};
 use self::errors::{invalid_config, invalid_request, policy_violation};
 use self::partitions::elections::ElectionRound;
 use self::partitions::leaders::ElectionType;
+pub use self::requests::{Reply, Request};
+pub use self::settings::Settings;
 use self::unfinished::RemainingWork;
+pub use self::view::{Context, View};
 use crate::image::Image;
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, Instant, Now, SplitMix};
-
-pub use self::brokers::heartbeat::BrokerRollback;
-pub use self::dispatch::{decide, is_refused_at_once, on_rejected_for_overload};
-pub use self::requests::{Reply, Request};
-pub use self::settings::Settings;
 
 /// State of the active controller that is not replicated.
 pub struct SoftState {

@@ -7,12 +7,11 @@
 //! leadership, they are dropped and the client must find the new leader. The Java controller is no
 //! different, because it writes such records in several batches and may lose the last batches.
 
-pub use super::unfinished::{UnfinishedRequest, WorkQueue};
-
 use super::brokers::heartbeat::BrokerRollback;
 use super::brokers::{register_broker, unregister};
 use super::partitions::{alter_partition, elect_leaders};
 use super::unfinished::RemainingWork;
+pub use super::unfinished::{UnfinishedRequest, WorkQueue};
 use super::{Reply, SoftState, View};
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, Ticket};

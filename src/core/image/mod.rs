@@ -56,14 +56,9 @@ mod views;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use uuid::Uuid;
-
-use crate::types::{NodeId, Offset};
-use configs::Configs;
-use topics::Topics;
-
 pub use acls::{Acl, Acls};
 pub use brokers::{Broker, BrokerPhase, FeatureRange, unique_endpoints};
+use configs::Configs;
 pub use configs::{ConfigMap, ConfigResource};
 pub use controllers::Controller;
 pub use directories::Directories;
@@ -75,9 +70,12 @@ pub use scan::{FoundPartition, PartitionKey, ScanPosition};
 pub use scram::{ScramCredential, ScramKey};
 pub use store::ordered::OrderedMap;
 pub use tokens::DelegationToken;
+use topics::Topics;
+use uuid::Uuid;
 pub use views::{Partition, PartitionValue, TopicRef};
 
 pub use crate::records::Endpoint;
+use crate::types::{NodeId, Offset};
 
 /// The state of a migration from ZooKeeper (Kafka 3.4 to 3.9).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,12 +1,13 @@
 //! The state that a node finds on its disk, and the role that it starts with.
 
 use super::election::vote::VoteTally;
+use super::log::Log;
 use super::loss::RecoveryOptions;
-use super::machine::Raft;
 use super::messages::{ControlRecord, VoterNode};
 use super::output::QuorumState;
 use super::roles::{Candidate, Follower, Resigned, Role, Unattached};
-use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Timestamp};
+use super::voters::Voters;
+use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp};
 
 /// The state of the metadata log directory at startup, after the storage has checked and repaired
 /// it.
@@ -62,58 +63,68 @@ impl Boot {
     }
 }
 
-impl Raft {
-    /// Sets the first epoch and role from the election state on disk (KIP-595).
-    pub(super) fn restore_role(&mut self, mut stored: QuorumState, now: Instant) {
-        stored.epoch = stored.epoch.max(Epoch(0));
+/// The inputs for the selection of a node's role at startup.
+pub(super) struct InitialRole<'a> {
+    pub(super) local_key: ReplicaKey,
+    pub(super) log: &'a Log,
+    pub(super) voters: &'a Voters,
+    /// Whether this node may become the leader.
+    pub(super) is_eligible: bool,
+    pub(super) election_deadline: Instant,
+    pub(super) fetch_deadline: Instant,
+    pub(super) resigned_deadline: Instant,
+}
 
-        // The epoch is set first, because eligibility and the deadlines depend on it.
-        self.epoch = stored.epoch.max(self.log.last_epoch());
-        let election_deadline = self.draw_election_deadline(now);
-        self.role = self.initial_role(&stored, election_deadline, now);
-    }
-
-    fn initial_role(&self, stored: &QuorumState, election_deadline: Instant, now: Instant) -> Role {
-        let local_key = self.config.node;
-        let unattached = |leader, voted| {
-            Role::Unattached(Unattached {
-                leader,
-                voted,
-                deadline: election_deadline,
-            })
-        };
-
+impl InitialRole<'_> {
+    /// Selects the first epoch and role from the stored election state (KIP-595).
+    pub(super) fn select(&self, stored: QuorumState) -> (Epoch, Role) {
         // An election state that is older than the log says nothing about the log's epoch.
         let log_epoch = self.log.last_epoch();
         if stored.epoch < log_epoch {
-            return unattached(None, None);
+            return (log_epoch, self.unattached(None, None));
         }
 
         // A former leader never leads the same epoch again. A crash may have lost records that
         // other replicas have, and new records of the same epoch at these offsets could not be
         // told apart from them.
-        if stored.leader == Some(local_key.id) {
-            let deadline = self.resigned_deadline(election_deadline, now);
-            return Role::Resigned(Resigned::new(deadline, Vec::new()));
+        if stored.leader == Some(self.local_key.id) {
+            let resigned = Resigned::new(self.resigned_deadline, Vec::new());
+            return (stored.epoch, Role::Resigned(resigned));
         }
 
         // A candidate continues its election, unless the log has records of that epoch: then
         // another node has won it.
-        let was_candidate = stored.voted.is_some_and(|voted| voted.names(local_key));
-        if was_candidate && stored.epoch > log_epoch && self.is_eligible() {
-            let votes = VoteTally::with_local_vote(local_key.id);
-            return Role::Candidate(Candidate::new(votes, election_deadline));
+        let was_candidate = stored
+            .voted
+            .is_some_and(|voted| voted.names(self.local_key));
+        if was_candidate && stored.epoch > log_epoch && self.is_eligible {
+            let votes = VoteTally::with_local_vote(self.local_key.id);
+            let candidate = Candidate::new(votes, self.election_deadline);
+            return (stored.epoch, Role::Candidate(candidate));
         }
 
         // The file has no endpoints, so a node can follow its leader only if the voter set has
         // them.
-        match stored.leader {
-            Some(leader) if !self.voters.endpoints(leader).is_empty() => {
-                let endpoints = self.voters.endpoints(leader).to_vec();
-                let deadline = self.fetch_deadline(now);
-                Role::Follower(Follower::new(leader, endpoints, stored.voted, deadline))
-            }
-            leader => unattached(leader, stored.voted),
-        }
+        let endpoints = stored
+            .leader
+            .map_or(&[][..], |leader| self.voters.endpoints(leader));
+        let role = match stored.leader {
+            Some(leader) if !endpoints.is_empty() => Role::Follower(Follower::new(
+                leader,
+                endpoints.to_vec(),
+                stored.voted,
+                self.fetch_deadline,
+            )),
+            leader => self.unattached(leader, stored.voted),
+        };
+        (stored.epoch, role)
+    }
+
+    fn unattached(&self, leader: Option<NodeId>, voted: Option<ReplicaKey>) -> Role {
+        Role::Unattached(Unattached {
+            leader,
+            voted,
+            deadline: self.election_deadline,
+        })
     }
 }

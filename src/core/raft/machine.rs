@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::boot::Boot;
+use super::boot::{Boot, InitialRole};
 use super::calls::Calls;
 use super::check::CheckedState;
 use super::config::RaftConfig;
@@ -123,6 +123,26 @@ impl Raft {
         };
         raft.restore_role(stored, now);
         raft
+    }
+
+    /// Sets the first epoch and role from the election state on disk.
+    fn restore_role(&mut self, mut stored: QuorumState, now: Instant) {
+        stored.epoch = stored.epoch.max(Epoch(0));
+
+        // The epoch is set first, because eligibility and the deadlines depend on it.
+        self.epoch = stored.epoch.max(self.log.last_epoch());
+        let election_deadline = self.draw_election_deadline(now);
+
+        let initial = InitialRole {
+            local_key: self.config.node,
+            log: &self.log,
+            voters: &self.voters,
+            is_eligible: self.is_eligible(),
+            election_deadline,
+            fetch_deadline: self.fetch_deadline(now),
+            resigned_deadline: self.resigned_deadline(election_deadline, now),
+        };
+        (self.epoch, self.role) = initial.select(stored);
     }
 
     /// Handles one input. See [the contract](super) for the execution of the outputs.

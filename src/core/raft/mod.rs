@@ -8,7 +8,7 @@
 //!
 //! | rule | file | function |
 //! |---|---|---|
-//! | a restart restores epoch, vote and leader | `boot.rs` | `initial_role` |
+//! | a restart restores epoch, vote and leader | `boot.rs` | `select` |
 //! | they are durable before a message shows them | `machine.rs` | `emit_outputs` |
 //! | voters start elections, observers do not | `election/timeouts.rs` | `is_eligible` |
 //! | a fetch or election timeout starts one | `election/timeouts.rs` | `handle_timers` |

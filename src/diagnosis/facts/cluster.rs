@@ -4,8 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::readings::Disk;
-use crate::facts::readings::Settings;
 use kraftd_common::reason::PortSymptom;
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::configs::unclean::UncleanElections;
@@ -20,9 +18,11 @@ use super::fact::Fact;
 use super::members::Quorum;
 use super::node::LocalNode;
 use super::quorum::QuorumView;
+use super::readings::Disk;
 use super::settings::ControllerSettings;
 use super::source::Source;
 use super::voter::Answer;
+use crate::facts::readings::Settings;
 
 /// The brokers that may be sick: they are in the ISR and have stopped replicating, but have no
 /// diagnosis yet.

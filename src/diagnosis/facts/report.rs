@@ -186,7 +186,11 @@ mod tests {
         // The JSON has the names of the fields in their order, and the bytes have their types.
         let json = serde_json::to_string(&sample()).unwrap();
         let bytes = postcard::to_vec(&sample()).unwrap();
-        assert_eq!(string_hash(&format!("{json}{bytes:?}")), 0, "{json}");
+        assert_eq!(
+            string_hash(&format!("{json}{bytes:?}")),
+            -2_100_579_870,
+            "{json}"
+        );
     }
 
     #[test]

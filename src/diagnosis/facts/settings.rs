@@ -3,11 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::facts::readings::{Overridden, Setting, Settings};
 use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::keys::{self, MIN_ISR};
 use kraftd_core::types::NodeId;
+
+use crate::facts::readings::{Overridden, Setting, Settings};
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
 pub const TRANSACTION_MAX_TIMEOUT: &str = "transaction.max.timeout.ms";

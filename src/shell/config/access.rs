@@ -61,8 +61,9 @@ fn user_name(users: &str, uid: u32) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
 
     #[test]
     fn nearest_existing_path_is_named_with_owner_and_mode() {

@@ -1,5 +1,6 @@
 //! ControllerRegistration (KIP-919): the listeners and features of each controller.
 
+pub use kafka_protocol::messages::ControllerRegistrationRequest as Registration;
 use kafka_protocol::messages::ControllerRegistrationResponse;
 use kafka_protocol::messages::controller_registration_request::{Feature, Listener};
 use kafka_protocol::protocol::StrBytes;
@@ -11,8 +12,6 @@ use crate::records::{
     ControllerEndpoint, Endpoint, Record, RegisterControllerRecord, SupportedFeature,
 };
 use crate::types::{ApiError, ErrorCode, Uuid};
-
-pub use kafka_protocol::messages::ControllerRegistrationRequest as Registration;
 
 /// The request with which this controller registers itself. `incarnation` is new at every start.
 #[must_use]

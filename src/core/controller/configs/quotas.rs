@@ -1,6 +1,5 @@
 //! AlterClientQuotas (KIP-546).
 
-pub use crate::controller::requests::AlterClientQuotas;
 use std::collections::BTreeSet;
 
 use indexmap::IndexMap;
@@ -11,6 +10,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::quota_names::{CLIENT_ID, IP, MUTATION_RATE, USER};
+pub use crate::controller::requests::AlterClientQuotas;
 use crate::controller::{
     Decision, Reply, View, check_item_limit, check_record_limit, error_fields, invalid_request,
     text,

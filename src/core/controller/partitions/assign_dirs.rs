@@ -240,12 +240,13 @@ impl<'a> DirectoryChanges<'a> {
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::messages::BrokerId;
+    use kafka_protocol::messages::assign_replicas_to_dirs_request as requested;
+
     use super::*;
     use crate::controller::Request;
     use crate::controller::tests::{World, partition, reply, summary};
     use crate::records::PartitionRecord;
-    use kafka_protocol::messages::BrokerId;
-    use kafka_protocol::messages::assign_replicas_to_dirs_request as requested;
 
     const TOPIC: Uuid = Uuid::from_u128(0x70);
     const A: Uuid = Uuid::from_u128(0x1001);

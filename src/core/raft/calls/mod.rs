@@ -2,13 +2,14 @@
 //! backoff after a failure. A request and its response together are a *call*.
 
 pub(super) mod backoff;
+mod outages;
 mod peers;
 mod requests;
 mod responses;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::peers::Outage;
+use self::outages::VoterOutages;
 use super::config::RaftConfig;
 use super::messages::PeerRequest;
 use super::output::{Output, Peer, PeerName};
@@ -95,8 +96,7 @@ pub(super) struct Calls {
     failures: BTreeMap<PeerName, u32>,
     /// The last backoff from each peer, on a node that only observes.
     observer_backoffs_ms: BTreeMap<PeerName, u64>,
-    /// The voters from which this node awaits a response or a connection.
-    outages: BTreeMap<NodeId, Outage>,
+    outages: VoterOutages,
     /// The voters that are known to support the pre-vote.
     with_pre_vote: BTreeSet<NodeId>,
     /// The voters that are known not to support the pre-vote.
@@ -156,7 +156,7 @@ impl Calls {
 
         // A voter counts as silent from now on, until it responds.
         if let PeerName::Node(voter) = peer.name {
-            self.record_outage(voter, Some(id), now, voters);
+            self.outages.record(voter, Some(id), now, voters.nodes());
         }
 
         step.external.push(Output::Send {

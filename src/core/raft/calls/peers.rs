@@ -5,34 +5,7 @@ use crate::raft::output::{Output, Peer};
 use crate::raft::voters::Voters;
 use crate::types::{CallId, Instant, NodeId};
 
-/// The time in which one voter has shown no sign of life.
-#[derive(Debug)]
-pub(super) struct Outage {
-    since: Instant,
-    /// The request whose response ends the outage; `None` after a failed connection.
-    newest_call: Option<CallId>,
-}
-
 impl Calls {
-    /// Starts or continues the outage of `voter`: this node has sent it the request `call`, or with
-    /// `None`, has failed to connect. Nodes that are not among the `voters` are forgotten.
-    pub(super) fn record_outage(
-        &mut self,
-        voter: NodeId,
-        call: Option<CallId>,
-        now: Instant,
-        voters: &Voters,
-    ) {
-        let outage = self.outages.entry(voter).or_insert(Outage {
-            since: now,
-            newest_call: None,
-        });
-        outage.newest_call = call;
-
-        self.outages
-            .retain(|id, _| voters.nodes().iter().any(|voter| voter.key.id == *id));
-    }
-
     /// A connection to `peer` has failed, so it counts as silent.
     pub(in crate::raft) fn on_peer_unreachable(
         &mut self,
@@ -40,7 +13,7 @@ impl Calls {
         voters: &Voters,
         now: Instant,
     ) {
-        self.record_outage(peer, None, now, voters);
+        self.outages.record(peer, None, now, voters.nodes());
     }
 
     /// A connection to `peer` is open, and its ApiVersions show whether it has the pre-vote.
@@ -50,7 +23,7 @@ impl Calls {
         has_pre_vote: bool,
         voters: &Voters,
     ) {
-        self.outages.remove(&peer);
+        self.outages.on_connected(peer);
 
         // The peer may have been upgraded or downgraded since its last connection.
         let (matching_set, other_set) = if has_pre_vote {
@@ -67,13 +40,12 @@ impl Calls {
     /// The receiver of the request `id` has sent bytes, so it is alive, even if the request has
     /// already timed out.
     pub(super) fn on_sign_of_life(&mut self, id: CallId) {
-        self.outages
-            .retain(|_, outage| outage.newest_call != Some(id));
+        self.outages.on_response(id);
     }
 
     /// Since when this node has been waiting for a response of `voter`, or for a connection to it.
     pub(in crate::raft) fn silent_since(&self, voter: NodeId) -> Option<Instant> {
-        self.outages.get(&voter).map(|outage| outage.since)
+        self.outages.since(voter)
     }
 
     /// Records that `voter` does not support the pre-vote.

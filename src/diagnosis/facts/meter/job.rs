@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::facts::readings::Stall;
 use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Question};
@@ -11,6 +10,8 @@ use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::{FoundPartition, PartitionKey};
 use kraftd_core::types::log_end::QueriedPartition;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
+
+use crate::facts::readings::Stall;
 
 /// The interval between two calls of [`super::Meter::start_due_jobs`].
 pub const TICK_MS: u64 = 250;

@@ -4,9 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::facts::readings::Slowness;
 use kraftd_core::image::Image;
 use kraftd_core::types::{Instant, NodeId};
+
+use crate::facts::readings::Slowness;
 
 /// The time for which the samples of a follower are kept.
 const SAMPLE_WINDOW_MS: u64 = 20_000;

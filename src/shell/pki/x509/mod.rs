@@ -11,16 +11,15 @@ mod key;
 mod name;
 mod time;
 
-use rustls::pki_types::UnixTime;
-
-use crate::pki::der::{self, BITS, INTEGER, SEQUENCE, Value};
-use crate::pki::error::CertificateError;
-
 pub(crate) use extensions::Extensions;
 pub(crate) use general_name::{GeneralName, is_host_name};
 pub(crate) use key::{Algorithm, KeyType, Pss, PublicKey};
 pub(super) use name::utf16;
 pub(crate) use name::{Name, Naming, fold};
+use rustls::pki_types::UnixTime;
+
+use crate::pki::der::{self, BITS, INTEGER, SEQUENCE, Value};
+use crate::pki::error::CertificateError;
 
 /// A certificate that was read completely.
 #[derive(Debug)]

@@ -8,6 +8,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use filter::Filter;
 use indexmap::IndexSet;
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::create_acls_request::AclCreation;
@@ -31,7 +32,6 @@ use crate::controller::{
 use crate::image::{Acl, Image};
 use crate::records::{Record, RemoveAccessControlEntryRecord, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, Uuid};
-use filter::Filter;
 
 const CLUSTER_RESOURCE_TYPE: i8 = 4;
 const CIDR_UNSUPPORTED_MESSAGE: &str =

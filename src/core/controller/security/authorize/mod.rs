@@ -9,13 +9,13 @@ mod names;
 
 use core::net::IpAddr;
 
+use cidr::CidrBlock;
+pub use names::{operation_name, pattern_type_name, permission_name, resource_type_name};
+
+pub use crate::controller::settings::AuthorizerRules;
 use crate::controller::{Context, View};
 use crate::image::{Acl, Acls};
 use crate::types::{ApiError, ErrorCode, OneLine, Principal};
-use cidr::CidrBlock;
-
-pub use crate::controller::settings::AuthorizerRules;
-pub use names::{operation_name, pattern_type_name, permission_name, resource_type_name};
 
 /// The name of the logger for authorization decisions, the same as in Kafka.
 const AUDIT_LOGGER: &str = "kafka.authorizer.logger";

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::tests::hex;
 use kafka_protocol::protocol::Decodable as _;
 use kraftd_core::types::PartitionId;
 use kraftd_core::types::cleanup::Cleanup;
@@ -11,6 +10,7 @@ use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFail
 use super::*;
 use crate::client::brokers::{BrokerClient, Recipient};
 use crate::config::HostPort;
+use crate::tests::hex;
 
 const BROKER: [(i16, i16, i16); 3] = [(1, 4, 17), (2, 1, 9), (18, 0, 5)];
 
