@@ -7,7 +7,8 @@ use std::{fs, io};
 use rustix::fs::{Access, access};
 use rustix::process::{getegid, geteuid};
 
-/// An error of the file at `path`, with [`explain`] if a permission is missing.
+/// The message for an error of the file at `path`. After "permission denied", it also names the
+/// user of this process and the owner of the file.
 pub fn describe(path: &Path, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => format!("{error}; {}", explain(path)),

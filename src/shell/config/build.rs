@@ -98,8 +98,8 @@ fn endpoint(written: &ParsedEndpoint) -> Endpoint {
 fn listener(values: &Values, names: &[String], written: &ParsedEndpoint) -> Listener {
     let prefix = keys::listener_prefix(&written.name);
 
-    // Unlike most configs, these do not fall back to the name without the prefix: that one limits
-    // the whole process.
+    // Unlike most configs, a listener's connection limits do not fall back to the config without
+    // the prefix, which limits the whole process.
     let limit = |name: &str| {
         let text = values.raw(&format!("{prefix}{name}"));
         let read = text.and_then(|text| keys::find(name)?.read(text).ok());
@@ -117,8 +117,9 @@ fn listener(values: &Values, names: &[String], written: &ParsedEndpoint) -> List
     }
 }
 
-/// As in Java: the advertised endpoint if there is one, else the listener's own. Where the first
-/// listener has no host, the address comes from `controller.quorum.voters`.
+/// The endpoint that peers use for each controller listener. As in Java, it is the advertised one
+/// if there is one, else the listener's own. Where the first listener has no host, the address
+/// comes from `controller.quorum.voters`.
 fn advertised(node_id: NodeId, names: &[String], facts: &Facts) -> Vec<Endpoint> {
     let mut endpoints = Vec::new();
     for (index, name) in names.iter().enumerate() {

@@ -137,8 +137,8 @@ impl<'a> Review<'a> {
         self.find(Severity::Unsupported, key, rule, fix);
     }
 
-    /// Checks that the protocol map has the brokers' listener `name`. A controller's static config
-    /// need not list the brokers' listeners, but then it lists none.
+    /// Warns if the protocol map lacks the brokers' listener `name`. A map without any listener of
+    /// the brokers causes no warning, since a controller does not need them.
     fn broker_client_listener(&mut self, name: &str) {
         let controllers = self.listener_names;
         let is_of_brokers = |listed: &String| {
@@ -391,6 +391,7 @@ impl<'a> Review<'a> {
         }
     }
 
+    /// Reports that `listeners` lacks the controller listener `name`.
     fn not_a_listener(&mut self, name: &str) {
         let upper = name.to_uppercase();
         let case = if upper == name {

@@ -133,8 +133,9 @@ impl<'a> Agent<'a> {
         })
     }
 
-    /// The exporter's address, and why its metrics may not be meant for everyone. If the rule file
-    /// cannot be parsed, it may ask for a protection, so that is a reason too.
+    /// The exporter's address, and the reason why kraftd must not serve metrics there, if any: the
+    /// rule file requires TLS or authentication, or cannot be read or parsed and so may require
+    /// them.
     fn exporter(self) -> (Exporter, Option<String>) {
         let exporter = Exporter {
             origin: AGENT,
@@ -157,7 +158,7 @@ impl<'a> Agent<'a> {
 }
 
 /// Whether a rule file asks for TLS or authentication on the agent's port. A key without a value
-/// counts too: with such a file, the agent does not start.
+/// counts too: the agent does not start if `ssl` or `authentication` is empty.
 #[must_use]
 pub fn wants_protection(rule_file: &Node) -> bool {
     let mut options = rule_file.get("httpServer").entries();

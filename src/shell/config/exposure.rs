@@ -16,7 +16,8 @@ impl Review<'_> {
         };
 
         let names = self.listener_names;
-        // Java compares these as written with the listeners' names in capitals.
+        // Java compares the entries of `early.start.listeners`, as written, with the listeners'
+        // names in capitals.
         let known = |name: &String| {
             let mut listeners = self.facts.listeners.iter();
             names.contains(name) || listeners.any(|endpoint| endpoint.name == *name)
@@ -36,13 +37,13 @@ impl Review<'_> {
             self.error(EARLY_START, &rule, &fix);
             return;
         }
-        self.late_controllers(early);
+        self.check_peer_listener_starts_early(early);
     }
 
     /// Reports a first controller listener that does not start early. The ACLs are loaded when
     /// there is a leader, and there is none while its peers cannot connect. A single voter elects
     /// itself.
-    fn late_controllers(&mut self, early: &[String]) {
+    fn check_peer_listener_starts_early(&mut self, early: &[String]) {
         let class = self.values.text(AUTHORIZER).unwrap_or_default();
         let Some(first) = self
             .listener_names

@@ -61,9 +61,10 @@ pub(super) const HIDDEN: &str = "[hidden]";
 /// The rule of a warning about an unknown config.
 pub(super) const UNREAD: &str = "unknown config, which kraftd ignores";
 
-/// The fixes for a config that is of no use here. Operators and charts give brokers and controllers
-/// the same configs, and a broker or its plugins may need this one.
+/// The fix for a config that has no effect on a controller. Operators and charts give brokers and
+/// controllers the same configs, so a broker may need it.
 pub(super) const SHARED: &str = "keep it only if brokers share these configs";
+/// The fix for an unknown config, which may be misspelt or meant for a plugin.
 pub(super) const RENAME: &str = "correct the name, or keep it only if a plugin reads it";
 
 /// An error or a warning about a configuration.
@@ -132,8 +133,8 @@ impl Finding {
         self.kind == FindingKind::File && path == file
     }
 
-    /// `key=value: rule`, with the value quoted. A flag that takes only the value stands for the
-    /// key, which its user has never seen.
+    /// `key=value: rule`, with the value quoted. If a flag such as `--http` has set the value, the
+    /// flag replaces the key, which the user did not write.
     #[must_use]
     pub fn problem(&self) -> String {
         let key = &self.key;
@@ -167,7 +168,8 @@ impl Finding {
 }
 
 impl PropertyOrigins {
-    /// Gives each finding without an origin that of its property.
+    /// Fills in where the property of each finding is set, unless the finding has an origin
+    /// already.
     pub fn locate(&self, findings: &mut [Finding]) {
         for finding in findings {
             if finding.origin.is_none() {
@@ -250,6 +252,6 @@ pub(super) enum Usage {
     Unused,
     /// The severity, the rule and the fix of a finding.
     Problem(Severity, &'static str, &'static str),
-    /// Like [`Self::Problem`], for a name that no config has.
+    /// The severity, the rule and the fix of a finding about a name that no config has.
     Unknown(Severity, &'static str, &'static str),
 }

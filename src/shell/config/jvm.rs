@@ -82,8 +82,8 @@ impl Options {
         pairs.rfind(|(key, _)| *key == name).map(|(_, value)| value)
     }
 
-    /// Like [`Self::property`], but falls back to the value that a JVM itself gives a common
-    /// property.
+    /// The value of a system property: from `-DNAME=VALUE`, or else the value that a JVM itself
+    /// gives a common property such as `user.home`.
     #[must_use]
     pub fn system_property(&self, name: &str) -> Option<String> {
         let own = match name {

@@ -18,8 +18,8 @@ pub struct Line {
     pub value: String,
     /// False if the key may be a secret or contain one, as after a missing `=`.
     pub has_public_name: bool,
-    /// The positions in the value at which continued lines begin. No message shows such a value:
-    /// after a stray backslash, the continued line is the next property.
+    /// The positions in the value at which continued lines begin. No message shows a value with
+    /// continued lines: after a stray backslash, the continued line is the next property.
     pub joins: Vec<usize>,
 }
 

@@ -150,7 +150,8 @@ pub fn load(path: &Path, overrides: &[String]) -> Result<Loaded, Vec<Finding>> {
     load_for(Purpose::Start, path, overrides)
 }
 
-/// As [`load`], for a purpose.
+/// Reads and checks the file at `path` with `overrides` over it. `purpose` decides whether configs
+/// that kraftd does not support are errors.
 ///
 /// # Errors
 ///
@@ -206,7 +207,7 @@ pub fn read_texts(
     Ok((texts.collect(), provided))
 }
 
-/// As [`load`], for keys and values in memory.
+/// Checks properties that are in memory, and builds the config of a controller from them.
 ///
 /// # Errors
 ///
@@ -259,7 +260,8 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
         }
     }
 
-    // These refuse `format`, too, which would create a directory with an unintended name.
+    // A value that was cut before a joined secret stays an error for `format` too, which would
+    // otherwise create a directory with an unintended name.
     findings.splice(..0, joined_secrets);
 
     let config = Config {

@@ -54,8 +54,8 @@ pub struct Config {
     pub create_topic_rules: CreateTopicRules,
     /// `kraftd.alter.config.policy.*`.
     pub alter_config_rules: AlterConfigRules,
-    /// Every key that the file or an override sets, known or not, as text after indirection.
-    /// Holds secrets: never print it.
+    /// Every key that the file or an override sets, known or not, as text with the variables of
+    /// config providers replaced. Holds secrets: never print it.
     pub originals: BTreeMap<String, Secret>,
     /// The configs whose values come from providers.
     pub provided: Provided,
@@ -229,8 +229,9 @@ impl Config {
         }
     }
 
-    /// [`Self::has_peers`], unless the only bootstrap server has a port of this node: its host may
-    /// be another name of this node.
+    /// Whether the file certainly names another controller. Unlike in [`Self::has_peers`], a single
+    /// bootstrap server with a port of this node does not count: its host may be another name of
+    /// this node.
     pub fn has_certain_peers(&self) -> bool {
         let may_be_own = match &self.quorum.bootstrap_servers[..] {
             [only] if self.quorum.voters.is_empty() => self.endpoints_on(only.port).count() > 0,

@@ -72,8 +72,9 @@ pub fn canonical() -> &'static str {
     &NAME
 }
 
-/// As in Java: the name of the address of the host name if it leads back to that address, else the
-/// address. Unlike in Java, the host name itself if that is better or has no address.
+/// Finds the canonical name of this machine. As in Java, it is the reverse DNS name of the host
+/// name's address if that name resolves to the same address, and otherwise the address. Unlike in
+/// Java, the host name itself is used if it has no address or a higher [`Quality`].
 fn resolve(resolver: &impl Resolver) -> String {
     let name = resolver.host_name();
     if name.is_empty() {
@@ -92,14 +93,15 @@ fn resolve(resolver: &impl Resolver) -> String {
     std::cmp::max_by_key(name, canonical, |host| quality(host))
 }
 
-/// Whether the host that the voters record has for this node is better than [`canonical`], and
-/// still means this machine: the directory may come from another one. `servers` are the bootstrap
-/// servers.
+/// Whether this node keeps advertising its host from the voters record. That host must rank above
+/// [`canonical`] in the order loopback, short name, IP address, qualified name. It must also still
+/// mean this machine, since the log directory may come from another one. `servers` are the
+/// bootstrap servers.
 pub fn should_keep(recorded: &str, servers: &[HostPort]) -> bool {
-    is_better(&System, recorded, canonical(), servers)
+    keeps_host(&System, recorded, canonical(), servers)
 }
 
-fn is_better(resolver: &impl Resolver, recorded: &str, own: &str, servers: &[HostPort]) -> bool {
+fn keeps_host(resolver: &impl Resolver, recorded: &str, own: &str, servers: &[HostPort]) -> bool {
     if quality(recorded) <= quality(own) {
         return false;
     }
@@ -187,7 +189,7 @@ mod tests {
             ("pod.old", "pod.new", false),
         ] {
             assert_eq!(
-                is_better(&hosts, recorded, own, &servers),
+                keeps_host(&hosts, recorded, own, &servers),
                 is_kept,
                 "{recorded}"
             );

@@ -126,7 +126,7 @@ impl Review<'_> {
     /// The protocols that the file names for listeners of brokers.
     fn protocols_of_brokers(&self) -> Vec<SecurityProtocol> {
         let named = [INTER_BROKER, INTER_BROKER_PROTOCOL].map(|key| self.values.text(key));
-        // The default map has every protocol, so it shows nothing.
+        // The default map has every protocol, so it does not tell which ones the brokers use.
         let has_map = self.values.is_set(PROTOCOL_MAP);
         let of_brokers = self.facts.protocols.iter().filter(|(name, _)| {
             !self.listener_names.contains(name) && (has_map || named.contains(&Some(name.as_str())))

@@ -115,7 +115,8 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(String, String)>, Malformed> {
     Ok(pairs.collect())
 }
 
-/// Like [`parse`], but returns each property with its place in the file.
+/// Parses the properties, with duplicates, and records the first line of each and where its
+/// continued lines begin.
 pub(super) fn parse_lines(text: &str) -> Result<Vec<Property>, Malformed> {
     let mut properties = parse_text(text)?;
 

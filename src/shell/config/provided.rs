@@ -12,10 +12,10 @@ use super::pairs::{Entry, Pairs};
 use super::providers::kubernetes::Kind;
 use super::providers::{Environment, PROVIDERS, resolve};
 
-/// A message shows no part of a value that has this many characters.
-const PART: usize = 12;
+/// Any run of this many characters from a provider's value is masked in a message.
+const SECRET_RUN_CHARS: usize = 12;
 /// The shortest value that is masked. A shorter one is no secret, and would match by chance.
-const SHORTEST: usize = 4;
+const SECRET_CHARS_MIN: usize = 4;
 
 /// The keys with replaced variables, and those that configure the providers.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl Provided {
         }
     }
 
-    /// Like [`Self::hide`], for a message that starts with the name of a config.
+    /// Masks in `message` the values that providers gave to the configs that it names.
     #[must_use]
     pub fn hide_in(&self, message: &str) -> String {
         let names = |key: &str| {
@@ -119,7 +119,7 @@ fn mask(message: &str, entry: &Entry) -> String {
     let letters =
         |text: &str| Vec::from_iter(text.chars().map(|letter| letter.to_ascii_lowercase()));
     let value = letters(&OneLine(entry.text.trim()).to_string());
-    let length = PART.min(value.len()).max(SHORTEST);
+    let length = SECRET_RUN_CHARS.min(value.len()).max(SECRET_CHARS_MIN);
     let written = letters(&entry.written);
     let shown = letters(message);
 

@@ -123,13 +123,15 @@ impl Redaction {
                 finding.value = Some(HIDDEN.to_owned());
             }
 
-            // A check of several configs quotes one in its finding about another. But the hosts
-            // and listeners of an ordinary list have to stay readable in those findings.
+            // A finding about one config can quote the value of another, so joined words are masked
+            // in all findings. The exception is a list that was wrapped on purpose: its hosts and
+            // listeners must stay readable in the findings about other configs.
             if is_own || !value.is_wrapped_list {
                 finding.rule = value.mask(&finding.rule);
                 finding.fix = value.mask(&finding.fix);
             }
-            // The name of a missing config can have that of a listener in its prefix.
+            // The name of a missing config can contain a listener's name, which may come from a
+            // joined value.
             if finding.origin.is_none() && !value.is_wrapped_list {
                 finding.key = value.mask(&finding.key);
             }

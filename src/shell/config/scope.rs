@@ -162,13 +162,15 @@ impl Scope {
         found.unwrap_or_else(|| format!("{}{}", self.prefix(), self.written(key)))
     }
 
-    /// Whether the key is set with the prefix of exactly this scope.
+    /// The value of `key` if it is set with the prefix of exactly this scope, without the fallback
+    /// to shorter prefixes.
     #[must_use]
     pub fn own(&self, key: &str) -> Option<&Secret> {
         self.own_names(key).find_map(|name| self.texts.get(&name))
     }
 
-    /// The text that is set, without defaults.
+    /// The text of `key` under the most specific prefix with which it is set; `None` if it is not
+    /// set, even if it has a default.
     #[must_use]
     pub fn set(&self, key: &str) -> Option<&Secret> {
         self.candidates(key).find_map(|name| self.texts.get(&name))
@@ -222,7 +224,8 @@ impl Scope {
         }
     }
 
-    /// The name of `key` in this kind of file.
+    /// The name under which the file sets `key`. It differs only for the SASL mechanism in a client
+    /// config.
     fn written<'a>(&self, key: &'a str) -> &'a str {
         if self.is_client() && key == CONTROLLER_MECHANISM {
             CLIENT_MECHANISM

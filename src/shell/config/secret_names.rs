@@ -9,7 +9,7 @@ use kraftd_core::types::edit_distance;
 use super::unknown;
 
 /// The configs of clients that kraftd knows, and that a server does not have.
-const OF_CLIENTS: [&str; 7] = [
+const CLIENT_CONFIGS: [&str; 7] = [
     "acks",
     "bootstrap.controllers",
     "bootstrap.servers",
@@ -34,7 +34,8 @@ pub(super) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>)
     if is_known(name) || name == PEM_MARK {
         return true;
     }
-    // This comes first: `ssl.key.passwordabc` is dotted, and three edits from a known name.
+    // A missing `=` joins a password to its name, as in `ssl.key.passwordabc`. That has the form of
+    // a config name and is only three edits from a known one, so the checks below would show it.
     if continues_secret_name(name) {
         return false;
     }
@@ -46,11 +47,12 @@ pub(super) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>)
         // The second half of a wrapped secret does not begin as the names of configs do.
         is_secret(previous_name) && (previous_value.trim().is_empty() || !has_known_start(name))
     });
-    (is_dotted(name) && has_value && !is_expected_secret) || is_misspelt(name)
+    (has_config_form(name) && has_value && !is_expected_secret) || is_misspelt(name)
 }
 
-/// Like [`is_public`], for the argument of `--override`. Nothing wraps it, and it has no line
-/// number by which a user could find it, so only a missing `=` hides its name.
+/// Whether a message may show the name in an argument of `--override`. No editor wraps an argument,
+/// and it has no line number by which a user could find it, so its name is hidden only if the `=`
+/// seems to be missing.
 pub(super) fn is_public_override(name: &str, value: &str) -> bool {
     is_public(name, value, None) || (!value.is_empty() && !continues_secret_name(name))
 }
@@ -59,14 +61,14 @@ pub(super) fn is_public_override(name: &str, value: &str) -> bool {
 fn is_known(name: &str) -> bool {
     keys::find_prefixed(name).is_some()
         || keys::range_key(name).is_some()
-        || OF_CLIENTS.contains(&name)
+        || CLIENT_CONFIGS.contains(&name)
         || unknown::is_removed(name)
 }
 
 /// Whether a known config begins with the same word as `name`.
 fn has_known_start(name: &str) -> bool {
     let first_word = name.split('.').next();
-    let mut known = keys::all().map(|key| key.name).chain(OF_CLIENTS);
+    let mut known = keys::all().map(|key| key.name).chain(CLIENT_CONFIGS);
     known.any(|config| config.split('.').next() == first_word)
 }
 
@@ -98,7 +100,7 @@ pub(super) fn begins_hidden_property(text: &str) -> bool {
         return false;
     };
     let name = name.trim_end().to_ascii_lowercase();
-    (is_dotted(&name) || SECRET_WORDS.contains(&name.as_str())) && !has_public_value(&name)
+    (has_config_form(&name) || SECRET_WORDS.contains(&name.as_str())) && !has_public_value(&name)
 }
 
 fn secret_configs() -> impl Iterator<Item = &'static str> {
@@ -120,7 +122,7 @@ pub(super) fn continues_secret_name(name: &str) -> bool {
 }
 
 /// Whether `name` has the form of a config name: words in lower case, with dots between them.
-fn is_dotted(name: &str) -> bool {
+fn has_config_form(name: &str) -> bool {
     let is_word = |word: &str| {
         let is_valid = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '-' | '_');
         word.starts_with(|first: char| first.is_ascii_lowercase()) && word.chars().all(is_valid)
@@ -140,7 +142,7 @@ fn is_misspelt(name: &str) -> bool {
 }
 
 fn is_near_known(name: &str) -> bool {
-    let known = keys::all().map(|key| key.name).chain(OF_CLIENTS);
+    let known = keys::all().map(|key| key.name).chain(CLIENT_CONFIGS);
     nearest(known, name).is_some()
 }
 

@@ -116,7 +116,8 @@ impl Review<'_> {
 
             if let Some(slip) = find_invisible(&shown, "name") {
                 let unknown = quote(name);
-                // The slip replaces the warning about an unknown config.
+                // The finding about the invisible character replaces the warning about an unknown
+                // config.
                 self.findings
                     .retain(|old| old.key != unknown || old.refuses());
                 self.report_slip(&intended, slip);
@@ -128,8 +129,8 @@ impl Review<'_> {
         }
     }
 
-    /// Adds a slip to the error about its key, because a failed start shows only errors. Without an
-    /// error it is a warning.
+    /// Appends a typing mistake to the error about its config, because a failed start shows only
+    /// errors. If the config has no error, the mistake becomes a warning.
     fn report_slip(&mut self, name: &str, (rule, fix): Slip) {
         let is_error = |finding: &&mut Finding| finding.key == name && finding.refuses();
         if let Some(error) = self.findings.iter_mut().find(is_error) {

@@ -22,7 +22,7 @@ pub(super) struct Source {
     pub(super) redaction: Redaction,
     /// The keys that the file sets to different values.
     pub(super) duplicates: Vec<String>,
-    /// The warning about a line that does not continue as it seems to.
+    /// The warning about a line that does not continue because a space follows its backslash.
     pub(super) broken_line: Option<Finding>,
     /// The findings about values that include a property with a secret.
     pub(super) joined_secrets: Vec<Finding>,
@@ -48,7 +48,7 @@ impl Source {
         Self::of_lines(lines.collect(), overrides)
     }
 
-    /// Like [`Self::of_pairs`], for properties that were read from files.
+    /// Builds a source from parsed lines and overrides. It records no origins.
     pub(super) fn of_lines(lines: Vec<Line>, overrides: &[String]) -> Self {
         let mut source = Self::default();
         source.merge(lines, &Override::parse(overrides, None));
@@ -136,8 +136,8 @@ impl Source {
 
 /// Ends a value before a secret property that a stray backslash has joined to it.
 ///
-/// Such a value can be valid, as a path is. To hide it in findings would not suffice: log lines,
-/// HTTP pages and `DescribeConfigs` show the values that are in use.
+/// The joined value can still be valid, for example as a path. To hide it in findings would not
+/// suffice: log lines, HTTP pages and `DescribeConfigs` show the values that are in use.
 fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
     // A JAAS entry has options such as `ssl.truststore.password`, and is never shown.
     if line.joins.is_empty() || !secret_names::has_public_value(&line.key) {
@@ -152,7 +152,7 @@ fn cut_joined_secret(line: &mut Line) -> Option<Finding> {
     let secret_start = of_kafka.into_iter().chain(of_plugin).min()?;
     line.value.truncate(secret_start);
 
-    // The rest is not the value that Java reads, so kraftd must not run with it.
+    // The cut value differs from the one that Java reads, so kraftd must not use it.
     let reader = keys::find(&line.key).map(|key| key.reader);
     let is_unused = matches!(reader, Some(Reader::Brokers | Reader::Java));
     let severity = if is_unused || unknown::is_removed(&line.key) {

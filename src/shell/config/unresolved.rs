@@ -14,7 +14,8 @@ pub(crate) fn drop_consequences(findings: &mut Vec<Finding>, config: &Config) {
         return;
     }
 
-    // The failures do not name all of these configs, because each error is reported only once.
+    // The findings of the providers do not name every config with an unreplaced variable, because
+    // each error is reported only once.
     let originals = config.originals.iter();
     let unresolved = originals.filter(|(_, text)| VARIABLE.is_match(&text.0));
     let unresolved = Vec::from_iter(unresolved.map(|(key, _)| key.as_str()));

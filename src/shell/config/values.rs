@@ -157,7 +157,8 @@ impl Values {
         self.values.get(key)
     }
 
-    /// Every text that is set, after indirection. It may hold secrets.
+    /// Every text that is set, with the variables of config providers replaced. It may hold
+    /// secrets.
     pub(crate) fn texts(&self) -> impl Iterator<Item = (&str, &str)> {
         let pairs = self.pairs.iter();
         pairs.map(|(key, entry)| (key.as_str(), entry.text.as_str()))
@@ -167,7 +168,8 @@ impl Values {
         Provided::of(&self.pairs)
     }
 
-    /// The text of one key as set, after indirection. It may be a secret.
+    /// The text of one key as set, with the variables of config providers replaced. It may be a
+    /// secret.
     pub(crate) fn raw(&self, key: &str) -> Option<&str> {
         self.pairs.get(key).map(|entry| entry.text.as_str())
     }
@@ -226,8 +228,8 @@ impl Values {
 
 /// What to do about an invalid value.
 pub(crate) fn correction(key: &Key) -> String {
-    // Never advise to remove these: a protection would end, or a broker that shares the file would
-    // delete messages.
+    // Never advise to remove a config whose name contains one of these parts: a protection would
+    // end, or a broker that shares the file would delete messages.
     let protective = [
         "retention",
         "cleanup.policy",
@@ -251,7 +253,8 @@ pub(crate) fn is_default(key: &Key, value: Option<&Value>) -> bool {
     value == key.default_value().as_ref() || (is_empty && key.kind == Kind::Password)
 }
 
-/// What to do about a Java class that the controller would load. A broker cannot do its work.
+/// The fix for a config that names a Java plugin of the controller. Loading the plugin only on the
+/// brokers is no replacement.
 fn plugin_fix(key: &Key) -> &'static str {
     match key.name {
         "alter.config.policy.class.name" | "create.topic.policy.class.name" => {

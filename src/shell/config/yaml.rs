@@ -12,12 +12,14 @@ use yaml_rust2::scanner::{ScanError, TScalarStyle};
 
 /// The deepest nesting that is accepted. Real files have less than ten levels.
 const DEPTH_MAX: usize = 64;
-/// The estimated memory of a document with its aliases expanded, and that of an empty node.
+/// The limit on the estimated memory of a document with its aliases expanded.
 const BYTES_MAX: usize = 16 << 20;
-const NODE_BYTES: usize = 64;
+/// The estimated memory of one node, without its text and its children.
+const NODE_OVERHEAD_BYTES: usize = 64;
 /// The most text that is parsed again, in total, after lines were indented.
 const REPARSED_BYTES_MAX: usize = 16 << 20;
-/// An indentation that is deeper than that of any real file.
+/// The spaces that are put before a continuation line that lacks indentation. They are more than
+/// any real file indents.
 const CONTINUATION_SPACES: usize = 128;
 
 /// A value in a document.
@@ -94,13 +96,13 @@ impl Node {
     /// The estimated memory, and the number of levels.
     fn measure(&self) -> (usize, usize) {
         let children = match self {
-            Self::Null => return (NODE_BYTES, 0),
-            Self::Text(text) => return (NODE_BYTES + text.len(), 0),
+            Self::Null => return (NODE_OVERHEAD_BYTES, 0),
+            Self::Text(text) => return (NODE_OVERHEAD_BYTES + text.len(), 0),
             Self::List(items) => Vec::from_iter(items.iter().map(|item| ("", item))),
             Self::Map(_) => Vec::from_iter(self.entries()),
         };
 
-        let mut bytes = NODE_BYTES;
+        let mut bytes = NODE_OVERHEAD_BYTES;
         let mut levels = 0;
         for (key, child) in children {
             let (child_bytes, child_levels) = child.measure();
@@ -221,7 +223,7 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
             _ => continue,
         };
 
-        total_bytes += NODE_BYTES;
+        total_bytes += NODE_OVERHEAD_BYTES;
         if anchor != NO_ANCHOR {
             total_bytes += node.measure().0;
             anchored.insert(anchor, node.clone());

@@ -98,7 +98,8 @@ pub struct ClientConfig {
     /// What a replica of the log needs: fetches, segments, snapshots and HTTP. It has no id, no
     /// listener and no directory.
     pub replica: Config,
-    /// The invalid properties, which have their defaults in the other fields.
+    /// The errors about invalid properties. The other fields have defaults in place of those
+    /// values.
     refusals: Vec<Finding>,
     origins: PropertyOrigins,
 }
@@ -108,7 +109,8 @@ fn read_source(file: Option<&Path>, overrides: &[Override]) -> Result<Source, Cl
     let refuse = |findings| ClientConfigError::Invalid(InvalidConfig(findings));
     let mut source = Source::read(file, overrides).map_err(|finding| refuse(vec![finding]))?;
 
-    // A client uses configs that a controller leaves to the brokers, so no cut value may stay.
+    // A value that was cut before a joined secret is always an error here, because a client also
+    // uses configs that a controller ignores.
     let mut findings = std::mem::take(&mut source.joined_secrets);
     for finding in &mut findings {
         finding.severity = Severity::Unsupported;
@@ -182,15 +184,15 @@ impl ClientConfig {
         Ok(Self::build(source, servers, listener, peers, place))
     }
 
-    /// Reads the file with a controller's credentials for brokers. Their registrations have the
-    /// addresses.
+    /// Reads the file with a controller's credentials for brokers. It needs no addresses: they come
+    /// from the brokers' registrations.
     ///
     /// # Errors
     /// The file is unreadable, or is that of a node.
     pub fn for_brokers(file: &Path) -> Result<Self, ClientConfigError> {
         let mut source = read_source(Some(file), &[])?;
 
-        // Such a file would select the credentials that are meant for controllers.
+        // A node's `server.properties` would select the credentials that are meant for controllers.
         let of_nodes = [ROLES, CONTROLLER_NAMES, CONTROLLER_MECHANISM];
         if of_nodes.iter().any(|key| source.pairs.contains_key(*key)) {
             return Err(ClientConfigError::FileOfNode);

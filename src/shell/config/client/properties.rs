@@ -74,7 +74,8 @@ pub(super) fn ignored(pairs: &Pairs, prefix: &str, redaction: &Redaction) -> Vec
             || key.starts_with("config.providers")
     };
 
-    // An empty value asks for nothing, but a wrapped password has none either.
+    // A property with an empty value is not listed, unless its name is hidden: a password that was
+    // wrapped onto its own line is parsed as a name without a value.
     let set = pairs
         .iter()
         .filter(|(key, entry)| !entry.text.is_empty() || redaction.hides_name(key));

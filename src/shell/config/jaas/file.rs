@@ -86,7 +86,7 @@ impl PartialEq for File {
 /// What a file has for one listener.
 #[derive(Clone, Debug)]
 pub struct Section {
-    /// The file and the section, in the place of a key in findings.
+    /// The names of the section and the file, which findings show in place of a config's name.
     pub name: String,
     /// The entries, or why there are none.
     pub entries: Result<Vec<Entry>, FileError>,
@@ -112,7 +112,8 @@ impl File {
         })
     }
 
-    /// As in Java: the listener's own section, or else the one for all listeners.
+    /// The section that applies to `listener`. As in Java, it is `LISTENER.KafkaServer`, or else
+    /// `KafkaServer`. A client uses `KafkaClient`.
     pub(crate) fn section(&self, listener: &str) -> Section {
         let names = if self.is_for_client {
             vec![CLIENT.to_owned()]

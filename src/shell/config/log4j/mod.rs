@@ -23,7 +23,7 @@ const OF_LOG4J_2: [&str; 3] = [
     "log4j.configurationFile",
     OF_LOG4J_1,
 ];
-/// The only such property of log4j 1, which Kafka 3.9 uses.
+/// The system property that names the config for log4j 1, which Kafka 3.9 uses.
 const OF_LOG4J_1: &str = "log4j.configuration";
 /// The system property with which Kafka's scripts pass `LOG_DIR`. They always set it, so it does
 /// not show that the operator wants files.

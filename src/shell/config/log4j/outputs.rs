@@ -20,7 +20,7 @@ pub struct Outputs {
     pub file: Option<PathBuf>,
     /// The most verbose level that the file takes.
     pub file_threshold: Level,
-    /// The same for stderr, which stands for the console.
+    /// The most verbose level that stderr takes. Stderr replaces log4j's console appender.
     pub stderr_threshold: Level,
     pub unsupported: Vec<Unsupported>,
 }

@@ -35,7 +35,8 @@ pub fn check(derived: &Derived<'_>) -> Result<Checked, Vec<Finding>> {
     };
 
     let (purpose, known) = if file.is_broker() {
-        // The broker runs with its present file, whatever the rules of another release say.
+        // The broker already runs with its present file, so errors that this file has too are
+        // ignored: they come from the rules of another Kafka release.
         (Purpose::Storage, load(Purpose::Storage, derived.base).err())
     } else {
         (Purpose::Start, None)

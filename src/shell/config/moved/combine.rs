@@ -12,7 +12,7 @@ use super::inherit::{inherited, listener_prefixes};
 use crate::config::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY_START, PROTOCOL_MAP, ROLES};
 use crate::config::providers::PROVIDERS;
 
-/// The keys that decide who may do what. A missing value is a choice, too.
+/// The configs for authorization. They conflict even if only one of the two files sets them.
 const ACCESS: [&str; 4] = [
     AUTHORIZER,
     "super.users",
@@ -41,7 +41,8 @@ pub(super) fn combined(
     }
 
     let mut conflicts = BTreeSet::from(ACCESS);
-    // Only a controller reads this one, so the broker's line had no effect so far.
+    // Only a controller reads the config for unclean elections, so the broker's line had no effect
+    // so far.
     conflicts.insert(UNCLEAN_ELECTION_CONFIG);
     conflicts.retain(|key| broker.effective(key) != voter.effective(key));
     if broker.controller_listeners().first() != voter.controller_listeners().first() {
@@ -84,7 +85,8 @@ pub(super) fn combined(
     })
 }
 
-/// Adds the entries whose name, the part before a colon, the broker lacks.
+/// Adds to the list `key` in `file` the voter's entries that it lacks. Entries are compared by the
+/// part before a colon.
 fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
     let name = |entry: &str| {
         let name = entry.split(':').next().unwrap_or_default();

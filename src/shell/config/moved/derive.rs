@@ -232,8 +232,9 @@ fn check_listeners(file: &NodeFile) -> Result<(), MoveError> {
     Ok(())
 }
 
-/// The old voter with the same id, or else on the same machine, because keystores belong to one
-/// machine. Among equals, each has one successor in turn.
+/// The file of the old voter from which the new voter `id` inherits: the one with the same id, or
+/// else one on the same machine, because keystores belong to one machine. Ties go to the old voter
+/// that occurs least often in `taken`.
 fn predecessor<'a>(
     files: &'a Files,
     id: NodeId,

@@ -132,7 +132,8 @@ impl NodeFile {
             return format!("no {name}");
         };
 
-        // A derived value can have the text of a joined one.
+        // A derived value has no `joins`, but may be a copy of a value into which a stray backslash
+        // has joined a secret property.
         let is_joined = !line.joins.is_empty() || find_secret_property(&line.value).is_some();
         let value = if is_joined {
             None
