@@ -4,9 +4,11 @@
 use anyhow::ensure;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
-fn check(numbers: [i8; 4]) -> anyhow::Result<()> {
+/// Fails if the code of an ACL's resource type, pattern type, operation or permission type is 0,
+/// which stands for UNKNOWN.
+fn reject_unknown(codes: [i8; 4]) -> anyhow::Result<()> {
     ensure!(
-        !numbers.contains(&0),
+        !codes.contains(&0),
         "unknown resource type, pattern type, operation or permission type"
     );
     Ok(())
@@ -14,7 +16,7 @@ fn check(numbers: [i8; 4]) -> anyhow::Result<()> {
 
 pub(super) fn check_created(request: &CreateAclsRequest) -> anyhow::Result<()> {
     request.creations.iter().try_for_each(|acl| {
-        check([
+        reject_unknown([
             acl.resource_type,
             acl.resource_pattern_type,
             acl.operation,
@@ -25,7 +27,7 @@ pub(super) fn check_created(request: &CreateAclsRequest) -> anyhow::Result<()> {
 
 pub(super) fn check_deleted(request: &DeleteAclsRequest) -> anyhow::Result<()> {
     request.filters.iter().try_for_each(|filter| {
-        check([
+        reject_unknown([
             filter.resource_type_filter,
             filter.pattern_type_filter,
             filter.operation,
@@ -35,7 +37,7 @@ pub(super) fn check_deleted(request: &DeleteAclsRequest) -> anyhow::Result<()> {
 }
 
 pub(super) fn check_described(request: &DescribeAclsRequest) -> anyhow::Result<()> {
-    check([
+    reject_unknown([
         request.resource_type_filter,
         request.pattern_type_filter,
         request.operation,

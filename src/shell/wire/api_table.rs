@@ -17,11 +17,11 @@ use super::raft::{requests, voters};
 use super::{acls, hosts, rejections, shapes};
 
 const ENVELOPE_KEY: i16 = 58;
-/// The most items of a request that are decoded: twice the limit of every rule, so that the rule
-/// can reject slightly larger requests item by item.
+/// The most items of a request that are decoded. It is twice the controller's limit for one
+/// request, so that the controller can reject a slightly larger request item by item.
 const ITEMS_MAX: usize = 2 * controller::REQUEST_ITEMS_MAX;
-/// Like [`ITEMS_MAX`], for rules that accept as many items as one operation may write records. Each
-/// item may have a partition and a config.
+/// The most items that are decoded for APIs that accept as many items as one operation may write
+/// records. Each item may have a partition and a config.
 const RECORD_ITEMS_MAX: usize = 5 * controller::RECORDS_PER_OPERATION_MAX;
 
 /// The permission that a request needs before it is executed.
@@ -88,8 +88,8 @@ impl Api {
         self
     }
 
-    /// Checks a body before it is decoded; `None` when it claims too many items. What follows the
-    /// claim is unknown then.
+    /// Checks a body before it is decoded. Returns `None` as soon as its array lengths exceed
+    /// `items_max`, and leaves the rest unchecked.
     pub(crate) fn check(
         &self,
         body: &Bytes,
@@ -332,7 +332,7 @@ pub(crate) static TABLE: &[Api] = &[
         requests::fetch_snapshot(request, &meta.settings.cluster_id)
     })
     .blocking(),
-    // It checks the metadata version before the permission.
+    // DescribeCluster's handler checks the metadata version before the permission.
     local!(60 DescribeCluster 0-2 DESCRIBE_CLUSTER, PER_RESOURCE, m::DescribeClusterRequest),
     controller!(62 BrokerRegistration 0-4 BROKER_REGISTRATION, CLUSTER_ACTION,
         m::BrokerRegistrationRequest),

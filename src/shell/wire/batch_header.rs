@@ -85,8 +85,9 @@ fn read_fields(
     read_header(body).map(|batch| Ok(FoundBatch::Stored(batch)))
 }
 
-/// The core's `BatchHeader` refuses what is invalid in the metadata log, such as transactions and
-/// the gaps that compaction leaves within a batch.
+/// Reads the offsets and the leader epoch from the header of a record batch. The core's
+/// `BatchHeader` does not fit here: it rejects what is invalid in the metadata log, such as
+/// transactions and the gaps that compaction leaves within a batch.
 fn read_header(records: &mut Reader<'_>) -> Option<BatchSpan> {
     let mut header = records.bytes(8 + 4 + 4 + 1 + 4 + 2 + 4).ok()?;
     let base_offset = header.get_i64();

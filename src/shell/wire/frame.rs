@@ -14,7 +14,7 @@ pub(crate) const API_VERSIONS_KEY: i16 = 18;
 
 /// The initial size of the buffer of a response: enough for a new topic, or for a small batch of
 /// records.
-const RESPONSE_BYTES: usize = 2048;
+const RESPONSE_CAPACITY: usize = 2048;
 
 /// Why the first bytes of a frame are invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -114,7 +114,7 @@ pub(crate) fn parse_header_rest(
 /// Starts a response frame: space for the length, the correlation id and, in a `flexible` header,
 /// the number of tagged fields.
 pub(crate) fn begin_response(correlation_id: i32, flexible: bool) -> BytesMut {
-    let mut frame = BytesMut::with_capacity(RESPONSE_BYTES);
+    let mut frame = BytesMut::with_capacity(RESPONSE_CAPACITY);
     frame.put_i32(0);
     frame.put_i32(correlation_id);
     if flexible {

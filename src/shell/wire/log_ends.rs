@@ -21,7 +21,7 @@ pub(super) const NO_SESSION: i32 = -1;
 /// The offset of ListOffsets if a search by time finds no message.
 const NO_OFFSET: i64 = -1;
 
-/// An offset of a log.
+/// The offset that ListOffsets returns for one partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Listed {
     pub(crate) offset: i64,

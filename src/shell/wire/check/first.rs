@@ -11,7 +11,7 @@ impl Shape {
         let mut copy = FirstItems {
             walk: self.walk(version),
             cursor: Cursor::new(body),
-            is_lost: false,
+            has_skipped: false,
             out: Vec::new(),
         };
         copy.fields(self.fields)?;
@@ -24,7 +24,7 @@ struct FirstItems<'a> {
     walk: Walk,
     cursor: Cursor<'a>,
     /// Elements were skipped, so the start of the next value is unknown.
-    is_lost: bool,
+    has_skipped: bool,
     out: Vec<u8>,
 }
 
@@ -38,7 +38,7 @@ impl FirstItems<'_> {
 
         if self.walk.flexible {
             // No rejection depends on a tagged field.
-            self.is_lost = self.is_lost || self.cursor.rest.uvarint()? > 0;
+            self.has_skipped = self.has_skipped || self.cursor.rest.uvarint()? > 0;
             self.out.push(0);
         }
         Ok(())
@@ -48,7 +48,7 @@ impl FirstItems<'_> {
         match kind {
             Kind::Struct(fields) => return self.fields(fields),
             Kind::Array(element) => {
-                let count = if self.is_lost {
+                let count = if self.has_skipped {
                     (!nullable).then_some(0)
                 } else {
                     self.walk.length(&mut self.cursor, kind, nullable)?
@@ -58,9 +58,9 @@ impl FirstItems<'_> {
                 if count.is_some_and(|count| count > 0) {
                     self.value(*element, false)?;
                 }
-                self.is_lost |= count.is_some_and(|count| count > 1);
+                self.has_skipped |= count.is_some_and(|count| count > 1);
             }
-            _ if !self.is_lost => {
+            _ if !self.has_skipped => {
                 let start = self.cursor.position();
                 if matches!(kind, Kind::Str) {
                     let text = self.walk.bytes(&mut self.cursor, kind, nullable)?;

@@ -16,9 +16,10 @@ use kraftd_core::records::wire::{Reader, Wire as _};
 
 mod first;
 
-/// Elements of all arrays and unknown tagged fields of a message. An element of one byte may need a
-/// few hundred bytes when decoded, so the frame limit alone does not limit memory. The largest
-/// valid request is an AlterPartition of a broker that leads 200,000 partitions (800,000 elements).
+/// The most array elements and unknown tagged fields in one message. An element of one byte may
+/// need a few hundred bytes when decoded, so the frame limit alone does not limit memory. The
+/// largest valid request is an AlterPartition of a broker that leads 200,000 partitions (800,000
+/// elements).
 pub(crate) const ELEMENTS_MAX: usize = 1 << 20;
 /// Estimated memory of an unknown tagged field.
 const UNKNOWN_FIELD_BYTES: usize = 96;
@@ -75,7 +76,7 @@ impl Kind {
             Self::Int16 | Self::Uint16 => 2,
             Self::Int32 => 4,
             Self::Int64 => 8,
-            // Mostly for the item in the response.
+            // The number has four bytes; the rest is for the partition's item in the response.
             Self::Partition => 128,
             Self::Uuid => 16,
             Self::Str | Self::Bytes => 32,

@@ -49,14 +49,14 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
         apis::END_QUORUM_EPOCH => Response::EndQuorumEpoch(quorum_epoch(version, body)?),
         apis::FETCH => Response::Fetch(fetch(version, body)?),
         apis::FETCH_SNAPSHOT => Response::FetchSnapshot(fetch_snapshot(version, body)?),
-        apis::ADD_VOTER => Response::AddVoter(change(body)?),
-        apis::REMOVE_VOTER => Response::RemoveVoter(change(body)?),
+        apis::ADD_VOTER => Response::AddVoter(change_response(body)?),
+        apis::REMOVE_VOTER => Response::RemoveVoter(change_response(body)?),
         apis::UPDATE_VOTER => Response::UpdateVoter(update_voter(version, body)?),
         apis::DESCRIBE_QUORUM => Response::DescribeQuorum(describe_quorum(version, body)?),
 
         // These two are not responses of the Raft protocol.
         apis::REGISTER_CONTROLLER => {
-            let response = change(body)?;
+            let response = change_response(body)?;
             return Ok(PeerAnswer::Registered(response.error, response.message));
         }
         apis::API_VERSIONS => return voter_versions(version, &body),
@@ -291,7 +291,8 @@ fn fetch_snapshot(version: i16, body: Bytes) -> Result<raft::FetchSnapshotRespon
         .ok_or_else(not_the_partition)?;
 
     let leader = &partition.current_leader;
-    // The field is omitted where both are 0, and epoch 0 has no leader.
+    // `current_leader` is omitted if its id and its epoch are 0. Epoch 0 has no leader, so the id 0
+    // does not mean node 0 then.
     let leader_id = if leader.leader_epoch > 0 {
         leader.leader_id
     } else {
@@ -315,7 +316,7 @@ fn fetch_snapshot(version: i16, body: Bytes) -> Result<raft::FetchSnapshotRespon
 
 /// Decodes a response to AddRaftVoter, RemoveRaftVoter or ControllerRegistration. They have the
 /// same bytes in all versions.
-fn change(body: Bytes) -> Result<raft::ChangeVoterResponse, Garbage> {
+fn change_response(body: Bytes) -> Result<raft::ChangeVoterResponse, Garbage> {
     let message: m::RemoveRaftVoterResponse = read(&shapes::ERROR_RESPONSE, 0, body)?;
     let text = message.error_message.as_deref();
     Ok(raft::ChangeVoterResponse {

@@ -1,7 +1,9 @@
-//! kraftd's addition to DescribeQuorum and Vote. A request with [`TAG`] gets the node's own view
-//! under the same tag, and an unproven vote carries it. In the response to BeginQuorumEpoch, the
-//! tag alone means that the follower replicates, and in Fetch that it does not want to lead. The
-//! response to Fetch has the leader's note there. Java ignores unknown tags (KIP-482).
+//! kraftd's tagged field in Raft messages. Java ignores unknown tags (KIP-482). A DescribeQuorum or
+//! Vote request with [`TAG`] gets the node's local status under the same tag. A Vote response can
+//! also carry the status unasked, as when the voter cannot prove that the candidate has all
+//! committed records. In the response to BeginQuorumEpoch, the tag alone means that the follower
+//! replicates, and in Fetch that it does not want to lead. The response to Fetch has a
+//! [`LeaderNote`] there.
 
 use std::collections::BTreeMap;
 
@@ -32,17 +34,17 @@ pub(super) fn is_marked(fields: &BTreeMap<i32, Bytes>) -> bool {
     fields.contains_key(&TAG)
 }
 
-/// The tagged fields of a response with this view.
+/// The tagged fields that carry a local status in a response.
 pub(super) fn to_fields(view: Option<&LocalStatus>) -> BTreeMap<i32, Bytes> {
     BTreeMap::from_iter(view.and_then(encode).map(|bytes| (TAG, bytes)))
 }
 
-/// The view in the tagged fields of a response.
+/// The local status in the tagged fields of a response.
 pub(super) fn from_fields(fields: &BTreeMap<i32, Bytes>) -> Option<Box<LocalStatus>> {
     decode(fields.get(&TAG)?).map(Box::new)
 }
 
-/// The tagged fields of a response to Fetch.
+/// The tagged fields that carry the leader's note in a Fetch response; none for an empty note.
 pub(super) fn note_to_fields(note: &LeaderNote) -> BTreeMap<i32, Bytes> {
     let held_replicas = note.proven_losses.iter().map(|proof| rpc::HeldReplica {
         id: proof.replica.id.0,

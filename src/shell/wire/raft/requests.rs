@@ -77,8 +77,8 @@ pub(crate) fn fetch_snapshot(
         return Err(rejected());
     }
 
-    // Unlike the other requests, FetchSnapshot has the error for another partition in that
-    // partition.
+    // Unlike the other requests, FetchSnapshot reports an unknown partition with an error code in
+    // that partition, not at the top level.
     if topic.name.as_str() != METADATA_TOPIC || partition.partition != 0 {
         let partition = PartitionSnapshot::default()
             .with_index(partition.partition)
