@@ -55,7 +55,7 @@ pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send 
     match ended.map(|result| result.map_err(JoinError::try_into_panic)) {
         Some(Ok(result)) => result,
         Some(Err(Ok(reason))) => panic::resume_unwind(reason),
-        // The process stops.
+        // The task was cancelled, which happens only when the process stops.
         _ => future::pending().await,
     }
 }
@@ -63,7 +63,7 @@ pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send 
 /// Whether `work` hands a task to other threads before it ends, if this one serves the quorum.
 #[cfg(test)]
 pub(crate) async fn is_used_by(work: impl Future) -> bool {
-    // No thread runs its tasks.
+    // No thread drives this runtime, so a task that is handed to it stays alive and can be counted.
     let aside = Builder::new_current_thread().build().unwrap();
     ASIDE.set(Some(aside.handle().clone()));
     let handed = async {

@@ -92,7 +92,7 @@ pub fn load_tls(url: &HttpUrl, trust: &Trust) -> Result<Option<Tls>, TlsConfigEr
 }
 
 impl Client {
-    /// Like [`load_tls`], on a thread that may block.
+    /// Creates a client for `url`, and reads its truststore on a thread that may block.
     pub(crate) async fn new(
         url: &HttpUrl,
         trust: &Trust,
@@ -283,7 +283,7 @@ async fn read_body(
     while let Some(frame) = body.frame().await {
         let data = match frame {
             Ok(frame) => frame.into_data().unwrap_or_default(),
-            // Many servers end such a body without TLS's close_notify.
+            // Many servers end a body of unannounced length without TLS's close_notify.
             Err(error) if !has_length && is_end_of_stream(&error) => break,
             Err(error) => return Err(TransportError::InvalidResponse(error)),
         };

@@ -11,7 +11,7 @@ use super::BYTES_MAX;
 /// Reads a file of at most [`BYTES_MAX`] bytes.
 ///
 /// # Errors
-/// The message is a predicate of the file, which the caller names.
+/// The file is unreadable or too large. The caller puts the file's name before the message.
 pub(super) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let limit = u64::try_from(BYTES_MAX).unwrap_or(u64::MAX) + 1;
@@ -22,7 +22,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Like [`read`], on a thread that may block.
+/// Reads a file of at most [`BYTES_MAX`] bytes on a thread that may block.
 pub(super) async fn read_later(path: PathBuf) -> anyhow::Result<Vec<u8>> {
     let read = tokio::task::spawn_blocking(move || read(&path)).await;
     read.unwrap_or_else(|_| Err(anyhow!("was not read, as this node is stopping")))

@@ -25,9 +25,9 @@ const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Java's backoff after all retries have failed.
 const BACKOFF: Duration = Duration::from_secs(10);
-/// The minimum time between renewals, and the maximum time between reads of the wall clock, which
-/// may change.
+/// The minimum time between renewals.
 const RENEWAL_PERIOD_MIN: Duration = Duration::from_secs(1);
+/// The longest sleep before the wall clock is read again, since it may jump.
 const CLOCK_PERIOD_MS_MAX: u64 = 60_000;
 /// Status codes after which Java does not retry.
 const FINAL_STATUSES: [u16; 17] = [

@@ -13,8 +13,9 @@ use crate::pki::{Certificate, GeneralName, is_host_name};
 /// Limits the work for one certificate: the number of its names times that of the constraints.
 const COMPARISONS_MAX: usize = 250_000;
 
-/// Checks the path `below` a CA. Java ignores the constraints of an anchor, although its owner
-/// relies on them; kraftd applies them. `host` is the one that the peer must be.
+/// Checks the names in the certificates `below` a CA against its name constraints. Java ignores the
+/// constraints of an anchor, although its owner relies on them; kraftd applies them. `host` is the
+/// host for which the peer's certificate must be valid.
 pub(super) fn check(
     authority: &Certificate<'_>,
     below: &[&Certificate<'_>],
@@ -116,7 +117,7 @@ fn is_empty(base: &GeneralName<'_>) -> bool {
     matches!(base, N::Host("") | N::Mail("") | N::Uri(""))
 }
 
-/// The names in subjectAltName that are valid, as Java requires of all.
+/// The names in subjectAltName; none if one of them is invalid, because Java then ignores all.
 fn alternative<'a>(certificate: &'a Certificate<'_>) -> &'a [GeneralName<'a>] {
     let names = &certificate.extensions.names;
     if names.iter().all(GeneralName::is_valid_name) {
@@ -126,7 +127,8 @@ fn alternative<'a>(certificate: &'a Certificate<'_>) -> &'a [GeneralName<'a>] {
     }
 }
 
-/// The subject and subjectAltName or, without that, the mail addresses in the subject.
+/// The names to which constraints apply: the subject, the names in subjectAltName and, without a
+/// valid subjectAltName, the mail addresses in the subject.
 fn own_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
     let subject = &certificate.subject;
     let mut names = certificate.extensions.names.clone();

@@ -1,5 +1,5 @@
-//! When the end of a certificate deserves a warning. Certificates of a day are as normal as those
-//! of a year, so each limit is a share of the lifetime, too.
+//! When the expiry of a certificate deserves a warning. A lifetime of one day is as normal as one
+//! of a year, so each threshold also depends on the certificate's lifetime.
 
 use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_core::types::Timestamp;

@@ -45,7 +45,7 @@ pub(super) fn matching<'a>(certificate: &'a Certificate<'_>, host: &str) -> Vec<
     names
 }
 
-/// A certificate is not for a host. The message is a predicate of the certificate.
+/// A certificate is not for a host. The message follows "the certificate".
 #[derive(Debug, thiserror::Error)]
 pub(super) struct HostMismatch {
     host: String,

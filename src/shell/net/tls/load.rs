@@ -204,6 +204,7 @@ fn warn_of_outdated(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], 
     }
 }
 
+/// Warns of keystore certificates that have expired, expire soon, or are not valid yet.
 fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
     for key in keys {
         let when = match key.expiry().urgency(wall_clock()) {

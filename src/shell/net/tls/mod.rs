@@ -71,7 +71,9 @@ impl Tls {
         Self::load_tested(scope, protocol, None)
     }
 
-    /// Like [`Self::load`]. With `self_test`, it tests the certificate now and before each reload.
+    /// Reads the keystore, the truststore and the principal mapping rules of a listener. With
+    /// `self_test`, it also checks, now and before each reload, that a node with the same configs
+    /// would accept the certificate.
     ///
     /// # Errors
     /// See [`Self::load`].
@@ -192,7 +194,8 @@ impl Tls {
             .map_err(|_| format!("\"{}\" is not a host name", kraftd_core::types::quote(host)))
             .map_err(io::Error::other)?;
         let connector = TlsConnector::from(Arc::new(client));
-        // The call itself already generates keys.
+        // `connect` generates keys before its future is first polled, so the call itself moves to
+        // the other threads too.
         let stream = aside::run(async move { connector.connect(name, tcp).await }).await;
 
         let withheld = offer.withheld.get().cloned();

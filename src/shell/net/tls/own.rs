@@ -17,7 +17,7 @@ use crate::pki::{Certificate, CertificateError, KeyEntry, Name, PublicKey};
 const USABLE: &str =
     "usable types are RSA from 2048 bits, EC on P-256, P-384 or P-521, and Ed25519";
 
-/// Why a key of the keystore is unusable. The message is a predicate of the key.
+/// Why a key of the keystore is unusable. The message follows "the key".
 #[derive(Debug, thiserror::Error)]
 pub(super) enum KeyEntryError {
     #[error("has no certificate")]
@@ -51,7 +51,7 @@ pub(super) struct OwnKey {
     issuer: String,
     pub(super) starts: UnixTime,
     pub(super) ends: UnixTime,
-    /// The start of the certificate of the chain that ends at `ends`.
+    /// The start of the validity of the chain's certificate that expires first, at `ends`.
     lifetime_starts: UnixTime,
     /// The issuers of the chain, by [`Name::canonical`].
     issuers: Vec<Vec<String>>,
@@ -104,7 +104,8 @@ impl OwnKey {
         Certificate::parse(self.certified.cert.first()?).ok()
     }
 
-    /// The rule of a finding about the certificate. `why` is a predicate of the certificate.
+    /// The rule of a finding about the certificate. `why` says what is wrong with it, as in
+    /// "expired on DATE".
     pub(super) fn rule(&self, why: &str) -> String {
         let subject = quote(&self.subject);
         format!("has the certificate of \"{subject}\", which {why}")

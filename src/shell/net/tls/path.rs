@@ -14,11 +14,12 @@ const KEY_CERT_SIGN: u8 = 0x04;
 const ANY_PURPOSE: &str = "2.5.29.37.0";
 
 /// Old purposes of Microsoft and Netscape that stand for serverAuth.
-const GATED: [&str; 2] = ["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
+const OLD_SERVER_AUTH: [&str; 2] = ["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
 
 const NO_CA: &str = "is not a CA with keyCertSign, so it must not sign certificates";
 
-/// Checks everything but the anchor and the purpose. `host` is the one that the peer must be.
+/// Checks the dates, critical extensions, issuers, name constraints and policies of a path, but not
+/// its anchor or its purpose. `host` is the host for which the peer's certificate must be valid.
 pub(super) fn check(
     path: &[&Certificate<'_>],
     now: UnixTime,
@@ -76,11 +77,12 @@ pub(super) fn check_searched(
     Err(format!("has a chain that is out of order or has extra certificates, with {why}").into())
 }
 
-/// Checks the peer's own certificate. Java ignores the purposes of CAs.
+/// Checks that the key usages of the peer's certificate allow its `role`. Java ignores the purposes
+/// of CAs.
 pub(super) fn check_purpose(certificate: &Certificate<'_>, role: Role) -> Result<(), Rejection> {
     let (name, netscape_bit, purpose, others) = match role {
         Role::Client => ("client", 0x80, "1.3.6.1.5.5.7.3.2", &[][..]),
-        Role::Server => ("server", 0x40, "1.3.6.1.5.5.7.3.1", &GATED[..]),
+        Role::Server => ("server", 0x40, "1.3.6.1.5.5.7.3.1", &OLD_SERVER_AUTH[..]),
     };
     let fits = |id: &String| id == purpose || id == ANY_PURPOSE || others.contains(&id.as_str());
     let own = &certificate.extensions;

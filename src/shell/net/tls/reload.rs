@@ -68,7 +68,7 @@ impl State {
 #[derive(Debug)]
 struct Seen {
     state: State,
-    /// The time from which a state can be loaded whose certificate is not valid yet.
+    /// When to load the state again, if it was rejected because its certificate is not valid yet.
     retry_at: Option<UnixTime>,
 }
 

@@ -33,7 +33,8 @@ impl SelfTest {
 
         let failed = self.run(loaded, now).into_iter().find_map(Result::err);
         Vec::from_iter(failed.map(|problem| Problem {
-            // What works with Java is worth a warning on any node: kraftd's commands reject it too.
+            // A certificate that only kraftd rejects (`Unsupported`) causes a warning even without
+            // peers, because kraftd's commands reject it too.
             severity: if self.has_peers || problem.severity == Severity::Unsupported {
                 Severity::Warning
             } else {
@@ -43,7 +44,7 @@ impl SelfTest {
         }))
     }
 
-    /// Checks that reloaded keystores and truststores are no worse than those in use.
+    /// Checks that a reloaded keystore and truststore pass every check that those in use pass.
     ///
     /// # Errors
     /// `new` fails a check that `old` passes. A check that both fail does not apply to this

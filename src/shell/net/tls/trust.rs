@@ -16,13 +16,14 @@ use crate::pki::{Certificate, KeyType, Name};
 const CHAIN_MAX: usize = 10;
 
 /// The maximum length of a path among certificates that are not in order, as in Java.
-const SEARCHED_MAX: usize = 6;
+const PATH_LENGTH_MAX: usize = 6;
 
-/// Limits the work for a peer that sends many certificates with one name.
-const STEPS_MAX: usize = 50;
+/// The most candidate paths that one search tries. It limits the work for a peer that sends many
+/// certificates with the same subject.
+const PATHS_TRIED_MAX: usize = 50;
 
-/// The size of the list of names that a server sends. A Java client rejects a handshake message
-/// above 32 KiB, and TLS cannot encode a list above 64 KiB.
+/// The maximum size of the list of trusted subjects that a server sends. A Java client rejects a
+/// handshake message above 32 KiB, and TLS cannot encode a list above 64 KiB.
 const SUBJECTS_BYTES_MAX: usize = 32_000;
 
 /// The certificates of a truststore.
@@ -102,8 +103,8 @@ impl Trust {
         Ok(())
     }
 
-    /// Like [`Self::check`], but returns why an accepted certificate is outdated instead of logging
-    /// it.
+    /// Checks that the truststore accepts the peer's chain, and logs nothing. If an accepted
+    /// certificate deserves a warning, as an outdated one does, returns the reason.
     pub(super) fn judge(
         &self,
         own: &CertificateDer<'_>,
@@ -166,8 +167,8 @@ struct Search<'a> {
     now: UnixTime,
     host: Option<&'a str>,
     is_ordered: bool,
-    steps: usize,
-    /// Why the best path so far is invalid.
+    paths_tried: usize,
+    /// The reason to report if none of the paths is valid.
     rejection: Option<Rejection>,
 }
 
@@ -184,7 +185,7 @@ impl<'a> Search<'a> {
             now,
             host,
             is_ordered: false,
-            steps: 0,
+            paths_tried: 0,
             rejection: None,
         };
         let ordered = search.ordered();
@@ -224,8 +225,8 @@ impl<'a> Search<'a> {
 
     /// Whether a valid path begins with `path`.
     fn extend(&mut self, path: &[usize]) -> bool {
-        self.steps += 1;
-        if self.steps > STEPS_MAX || path.len() > SEARCHED_MAX {
+        self.paths_tried += 1;
+        if self.paths_tried > PATHS_TRIED_MAX || path.len() > PATH_LENGTH_MAX {
             return false;
         }
         let chain = self.chain;
@@ -255,7 +256,8 @@ impl<'a> Search<'a> {
                 return true;
             };
 
-            // A wrong signature says least: it may be the turn of another CA with the same name.
+            // A wrong signature is the least informative reason, because another CA with the same
+            // name may have signed. So any later reason replaces it.
             let old = self.rejection.as_ref();
             if new.is_stricter || old.is_none_or(|old| old.cause == Cause::WrongSignature) {
                 self.rejection = Some(new);

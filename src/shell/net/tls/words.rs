@@ -68,7 +68,8 @@ impl Rejection {
         Self::stricter(format!("{why}, and kraftd does not accept that"))
     }
 
-    /// Turns the rejection of a certificate at a position of a path into one of the peer's own.
+    /// Rewords the rejection of a CA at `position` in a path as a reason to reject the peer's
+    /// certificate, which is at position 0.
     pub(super) fn at(mut self, position: usize, certificate: &Certificate<'_>) -> Self {
         if position > 0 {
             let subject = quote(&certificate.subject.to_string());
