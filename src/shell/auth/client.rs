@@ -76,12 +76,12 @@ impl ClientLogin {
             #[cfg(feature = "gssapi")]
             Mechanism::Gssapi => Credential::Gssapi(gssapi::Initiator::new(&own, &entry)?),
             Mechanism::Plain => {
-                let (name, password) = user(&own, &entry, &mut findings);
+                let (name, password) = read_credentials(&own, &entry, &mut findings);
                 findings.extend(check_own_user(&own, &entry, &name, &password));
                 Credential::Plain { name, password }
             }
             Mechanism::Scram(mechanism) => {
-                let (name, password) = user(&own, &entry, &mut findings);
+                let (name, password) = read_credentials(&own, &entry, &mut findings);
                 if !name.is_empty() && !scram::is_name(&name) {
                     let rule =
                         "has a username that is not ASCII, which Kafka's SCRAM servers reject";
@@ -160,7 +160,7 @@ impl ClientLogin {
 }
 
 /// The user and password of a JAAS entry. Adds a finding for each that is missing.
-fn user(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, String) {
+fn read_credentials(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, String) {
     let user = option(entry, "username");
     let password = option(entry, "password");
     for (key, value) in [("username", user), ("password", password)] {

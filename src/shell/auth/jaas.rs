@@ -62,11 +62,13 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
     Err(finding(Severity::Error, key, None, &rule, &fix))
 }
 
-/// The options of all entries with `module`; the first value of each counts.
+/// Merges the options of all entries with the login module `module`. The first value of each option
+/// counts.
 fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<Entry, Finding> {
     let is_plugin = |entry: &Entry| !BUILT_IN.contains(&entry.module.as_str());
     if let Some(at) = entries.iter().position(is_plugin) {
-        // The text may be a password that an unpaired quote has displaced.
+        // The message omits the module's name: it may be a password that an unpaired quote has
+        // displaced.
         let rule = format!("entry {} has a login module that is a Java plugin", at + 1);
         let fix = format!("remove the entry; {} uses {module}", quote(name));
         return Err(hidden(scope, Severity::Unsupported, &rule, &fix));

@@ -51,7 +51,8 @@ impl Mechanism {
     fn classes(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Plain => &[PLAIN_HANDLER, LOGIN, LOGIN_HANDLER],
-            // Java cannot create its own handler from a name.
+            // No value is valid for SCRAM's server handler: Java cannot create even Kafka's handler
+            // from its class name.
             Self::Scram(_) => &[SCRAM_HANDLER, LOGIN, LOGIN_HANDLER],
             // `oauth` checks its handlers, of which Kafka has several.
             Self::OauthBearer => &[LOGIN],

@@ -30,7 +30,7 @@ const KEYTABS: [&str; 2] = ["KRB5_KTNAME", "KRB5_CLIENT_KTNAME"];
 const TICKETS: &str = "KRB5CCNAME";
 const SERVICE: &str = "sasl.kerberos.service.name";
 
-/// The bit of "no security layer", and three bytes for the largest message of a layer.
+/// The bit for "no security layer" in the first byte of the messages that negotiate a layer.
 const NO_LAYER: u8 = 1;
 
 /// The environment variables that the process needs for the GSSAPI listeners of `config`. The
@@ -41,7 +41,8 @@ pub fn environment(config: &Config) -> Vec<(&'static str, String)> {
     environment_of(&Vec::from_iter(names.map(|name| config.scope(name))))
 }
 
-/// Like [`environment`], for the first of `scopes` whose JAAS entry names a keytab.
+/// The environment variables that make the Kerberos library use the keytab of the first of `scopes`
+/// whose JAAS entry names one. Empty if none does.
 #[must_use]
 pub fn environment_of(scopes: &[Scope]) -> Vec<(&'static str, String)> {
     let keytab = scopes.iter().find_map(|scope| {
@@ -60,7 +61,7 @@ pub fn environment_of(scopes: &[Scope]) -> Vec<(&'static str, String)> {
     variables
 }
 
-/// The keytab of an entry, as the value of the variables.
+/// The keytab of a JAAS entry as `FILE:PATH`, the form that the environment variables need.
 fn keytab(entry: &Entry) -> Option<String> {
     let path = entry
         .options
@@ -138,7 +139,7 @@ fn acquire(principal: &str, usage: CredUsage) -> Result<Cred, GssapiError> {
     Ok(Cred::acquire(Some(&name), None, usage, Some(&mechanisms))?)
 }
 
-/// The realm of names without one.
+/// The default realm of the Kerberos configuration.
 fn default_realm() -> Result<String, GssapiError> {
     // The library completes a name without a realm.
     let name = Name::new(b"x", Some(GSS_NT_USER_NAME))?;

@@ -42,7 +42,7 @@ enum Part {
     Group(usize),
 }
 
-/// A rule that Kafka rejects. The message is a predicate of the config.
+/// A rule that Kafka rejects. The message follows the name of the config.
 #[derive(Debug, thiserror::Error)]
 #[error("has the invalid rule '{}': {problem}", quote(.text))]
 pub(super) struct InvalidRule {

@@ -21,7 +21,7 @@ use crate::pki::{self, DecryptError};
 const PREFIX: &str = "sasl.oauthbearer.assertion.";
 const ALLOWED_FILES: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";
 
-/// Reads a file. The message of an error is a predicate of the file.
+/// Reads a file. The message of an error follows the file's name, as in "cannot be read".
 pub(super) type ReadFile = fn(&Path) -> anyhow::Result<Vec<u8>>;
 
 /// A file for an assertion is unusable. The error holds no part of its content.
@@ -161,8 +161,8 @@ fn load<T>(
 }
 
 impl Signer {
-    /// Signs a new assertion. As in Kafka, the template replaces configured claims, and the times
-    /// replace both.
+    /// Signs a new assertion. As in Kafka, the template replaces configured claims, and the
+    /// computed `iat`, `nbf` and `exp` replace those of the template.
     fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, AssertionError> {
         let mut header = Claims::new();
         let mut claims = self.claims.clone();

@@ -81,7 +81,7 @@ impl TokenSource {
         Self::with_jvm(scope, jaas, jvm::options())
     }
 
-    /// Like [`Self::new`], with other JVM options than those of this process.
+    /// Reads the configs as [`Self::new`] does, but takes the JVM options from `jvm`.
     pub(crate) fn with_jvm(
         scope: &Scope,
         jaas: &Entry,

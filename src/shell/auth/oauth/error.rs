@@ -110,7 +110,7 @@ pub enum KeySetError {
     NoUsableKey { first: JwkError },
 }
 
-/// Why one key of a key set cannot verify signatures. The message is a predicate of the key.
+/// Why one key of a key set cannot verify signatures. The message follows "the key".
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum JwkError {
     #[error("is not for signatures")]

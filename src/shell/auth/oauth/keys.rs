@@ -146,7 +146,7 @@ fn bytes(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
     bytes.ok_or(JwkError::InvalidMember { name })
 }
 
-/// A number without leading zeros.
+/// The big-endian number in the member `name` of a key, without leading zeros.
 fn number(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
     let bytes = bytes(jwk, name)?.into_iter();
     Ok(bytes.skip_while(|byte| *byte == 0).collect())

@@ -29,13 +29,13 @@ pub struct Proxy {
     property: String,
 }
 
-/// Java would reach a URL through a SOCKS proxy. The message is a predicate of the URL.
+/// Java would reach a URL through a SOCKS proxy. The message follows the URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("needs the SOCKS proxy of -DsocksProxyHost, which kraftd does not support")]
 pub struct SocksUnsupported;
 
 impl Proxies {
-    /// Reads `http.proxyHost` and its relatives.
+    /// Reads the hosts and ports of the proxies, and `http.nonProxyHosts`, from the JVM options.
     #[must_use]
     pub fn new(jvm: &Options) -> Self {
         let direct = match jvm.property("http.nonProxyHosts") {

@@ -25,7 +25,8 @@ impl Refresh {
         }
     }
 
-    /// When to replace a token that is valid from `starts` to `expires`; `chance` is from 0 to 1.
+    /// When to replace a token that is valid from `starts` to `expires`; `chance` is a random
+    /// number from 0 to 1 that scales the jitter.
     pub(super) fn at(
         &self,
         starts: Timestamp,
@@ -38,7 +39,7 @@ impl Refresh {
             let whole = expires.0.saturating_sub(from.0);
             from.0.saturating_add((whole as f64 * factor) as i64)
         };
-        // The lifetime is too short for the periods at both ends.
+        // The remaining lifetime is too short for both the minimum period and the buffer.
         if now.0 + self.min_period_ms + self.buffer_ms > expires.0 {
             return Timestamp(part(now));
         }

@@ -130,9 +130,9 @@ impl Grant {
         jvm: &Options,
     ) -> Option<Self> {
         let scope = report.scope;
-        let scopes = either(scope, options, SCOPE, "scope");
+        let scopes = config_or_jaas(scope, options, SCOPE, "scope");
         if Assertion::is_configured(scope) {
-            let id = either(scope, options, CLIENT_ID, "clientId");
+            let id = config_or_jaas(scope, options, CLIENT_ID, "clientId");
             let fields = [
                 ("grant_type", Some("client_credentials")),
                 ("client_id", id.as_deref()),
@@ -187,7 +187,7 @@ fn form(fields: &[(&str, Option<&str>)], encode: fn(&str) -> String) -> String {
 }
 
 /// The value of `key`, or else of the older JAAS option.
-fn either(scope: &Scope, options: &JaasOptions, key: &str, option: &str) -> Option<String> {
+fn config_or_jaas(scope: &Scope, options: &JaasOptions, key: &str, option: &str) -> Option<String> {
     let text = match scope.set(key) {
         Some(text) => Some(&text.0),
         None => options.get(option),
@@ -196,14 +196,15 @@ fn either(scope: &Scope, options: &JaasOptions, key: &str, option: &str) -> Opti
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-/// Like [`either`], but adds a finding if neither is set.
+/// The client id or secret in the config `key`, or else in the JAAS option. Adds a finding if
+/// neither is set.
 fn credential(
     report: &mut Report<'_>,
     options: &JaasOptions,
     key: &str,
     option: &str,
 ) -> Option<String> {
-    let found = either(report.scope, options, key, option);
+    let found = config_or_jaas(report.scope, options, key, option);
     if found.is_none() {
         let rule = "is required to get a token from the identity provider";
         report.add_hidden(Severity::Error, key, rule, "set it");

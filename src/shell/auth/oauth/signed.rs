@@ -35,7 +35,7 @@ impl Rules {
                 .unwrap_or_default(),
             principal_claim: claim_name(report, "sasl.oauthbearer.sub.claim.name"),
         };
-        // Scopes have no effect in Kafka, so kraftd does not read them.
+        // Scopes have no effect in Kafka, so kraftd only checks that this config is not blank.
         claim_name(report, "sasl.oauthbearer.scope.claim.name");
 
         if rules.audiences.is_empty() {

@@ -148,8 +148,8 @@ impl Server {
         let name = challenge.name;
         let (stored, server) = match &challenge.account {
             Account::User(_, user) => (user.stored_key.to_vec(), user.server_key.to_vec()),
-            // The ids of tokens are random, so the time reveals nothing, and a client without one
-            // cannot cause the expensive hash.
+            // The ids of tokens are random, so a faster response reveals nothing, and a client
+            // without a valid id cannot cause the expensive hash.
             Account::UnknownUser | Account::UnknownToken => (self.mechanism.hash(&[]), Vec::new()),
             Account::Token(TokenCredential { hmac: password, .. }) => {
                 let iterations = ScramMechanism::ITERATIONS_MIN.unsigned_abs();
