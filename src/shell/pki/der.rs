@@ -29,11 +29,13 @@ pub(crate) struct Value<'a> {
     pub(crate) raw: &'a [u8],
 }
 
-/// The tag, the length unless it is open, and the following bytes.
+/// Splits a value into its tag, its length and the following bytes. The length is `None` in BER's
+/// indefinite form.
 fn header(bytes: &[u8]) -> Option<(u8, Option<usize>, &[u8])> {
     let (&[tag, first], rest) = bytes.split_first_chunk()?;
     match first {
-        // The end of an open length, and tags of several bytes.
+        // Tag 0 only ends a value of indefinite length, and tags of several bytes are not
+        // supported.
         _ if tag == 0 || tag & 0x1f == 0x1f => None,
         ..0x80 => Some((tag, Some(first.into()), rest)),
         0x80 => Some((tag, None, rest)),
@@ -82,7 +84,7 @@ impl<'a> Value<'a> {
         Some(items)
     }
 
-    /// Like [`Self::items`], but only if there are exactly `N` values.
+    /// The values inside a value with this tag, if there are exactly `N` of them.
     pub(crate) fn fields<const N: usize>(self, tag: u8) -> Option<[Self; N]> {
         self.items(tag)?.try_into().ok()
     }
@@ -99,7 +101,7 @@ impl<'a> Value<'a> {
 
     /// An object identifier, as in `2.5.4.3`.
     pub(crate) fn oid(self) -> Option<String> {
-        dotted(self.of(OID)?)
+        oid_text(self.of(OID)?)
     }
 
     /// The content as a number from 0 to `i32::MAX`, whatever the tag.
@@ -157,7 +159,7 @@ pub(crate) fn by_tags<'a, const N: usize>(
 }
 
 /// The content of an object identifier as text. Its numbers have up to 128 bits, as UUIDs do.
-pub(crate) fn dotted(content: &[u8]) -> Option<String> {
+pub(crate) fn oid_text(content: &[u8]) -> Option<String> {
     if *content.last()? >= 0x80 || content.len() > OID_BYTES_MAX {
         return None;
     }
@@ -275,8 +277,8 @@ mod tests {
 
     #[test]
     fn identifier_has_one_encoding() {
-        assert_eq!(dotted(&[0x55, 4, 3]).unwrap(), "2.5.4.3");
-        assert_eq!(dotted(&[0x88, 0x37, 0x81, 0]).unwrap(), "2.999.128");
+        assert_eq!(oid_text(&[0x55, 4, 3]).unwrap(), "2.5.4.3");
+        assert_eq!(oid_text(&[0x88, 0x37, 0x81, 0]).unwrap(), "2.999.128");
         let wraps_around = [&[0x55, 4, 0x84][..], &[0x80; 17], &[3]].concat();
         for other in [
             &[][..],
@@ -284,7 +286,7 @@ mod tests {
             &[0x55, 4, 3, 0x81],
             &wraps_around,
         ] {
-            assert_eq!(dotted(other), None, "{other:?}");
+            assert_eq!(oid_text(other), None, "{other:?}");
         }
     }
 }

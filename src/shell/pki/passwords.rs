@@ -1,5 +1,5 @@
-//! What a password protects in stores and keys: PBES2 (RFC 8018), and the older ciphers and the MAC
-//! of PKCS#12 (RFC 7292).
+//! Password-based encryption and integrity of keystores and keys: PBES2 (RFC 8018), and the older
+//! ciphers and the MAC of PKCS#12 (RFC 7292).
 
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt as _, InnerIvInit as _, KeyInit};
@@ -21,7 +21,7 @@ const ITERATIONS_MAX: u32 = if cfg!(fuzzing) { 16 } else { 1_000_000 };
 /// The limit on the product of scrypt's three parameters. It stands for up to 1 GiB of memory.
 const SCRYPT_COST_MAX: u128 = 8 * ITERATIONS_MAX.next_power_of_two() as u128;
 
-/// What the key derivation of PKCS#12 is for.
+/// The ids that tell the key derivation of PKCS#12 to derive a cipher key, an IV or a MAC key.
 const KEY: u8 = 1;
 const IV: u8 = 2;
 const MAC: u8 = 3;

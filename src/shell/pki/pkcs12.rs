@@ -98,7 +98,7 @@ fn encrypted(value: Value<'_>) -> Option<(Value<'_>, Vec<u8>)> {
 }
 
 impl Bags {
-    /// Adds the bags of a part that is not encrypted, or no longer.
+    /// Adds the keys and certificates in an unencrypted or decrypted part of the file.
     fn add(&mut self, part: &[u8]) -> Option<()> {
         for item in Value::parse(part)?.items(SEQUENCE)? {
             let [kind, content, attributes] = item.optional([OID, 0xa0, SET])?;

@@ -42,7 +42,8 @@ pub(crate) struct Extensions<'a> {
     /// The numbers of certificates until a policy is required, until mappings are forbidden, and
     /// until anyPolicy is forbidden.
     pub(crate) policy_limits: [Option<u32>; 3],
-    /// Why the certificate is valid only as a trusted one, whose critical extensions Java ignores.
+    /// The error about a critical extension that is not understood. It makes the certificate
+    /// invalid except as a trust anchor, whose critical extensions Java ignores.
     pub(crate) unresolved: Option<CertificateError>,
 }
 

@@ -35,7 +35,7 @@ impl<'a> GeneralName<'a> {
             0xa4 => Self::Directory(Name::read(Value::parse(value.content)?)?),
             0x86 => Self::Uri(text()?),
             0x87 => Self::Address(value.content.to_vec()),
-            0x88 => Self::Registered(der::dotted(value.content)?),
+            0x88 => Self::Registered(der::oid_text(value.content)?),
             _ => return None,
         })
     }
@@ -50,7 +50,7 @@ impl<'a> GeneralName<'a> {
         }
     }
 
-    /// Like [`Self::is_valid_name`], for a name in name constraints.
+    /// Whether Java can parse this name as an entry of nameConstraints.
     pub(crate) fn is_valid_constraint(&self) -> bool {
         match self {
             Self::Mail(text) => is_mail(text),
