@@ -33,7 +33,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub(crate) struct Brokers {
     pub(crate) cluster_id: String,
-    /// The active brokers, on the listener of the bootstrap address.
+    /// The addresses of the active brokers, on the same listener as the bootstrap address.
     pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     /// The bootstrap address that has responded.
     pub(crate) entrance: HostPort,
@@ -169,8 +169,9 @@ fn pool_for(
     (Arc::new(pool), targets.collect())
 }
 
-/// Connects to a broker, with a second attempt after a failure. If the first query has worked, only
-/// a certificate needs another connection.
+/// Connects to a broker, and tries again after a failure. `has_failed` says that the earlier query
+/// of this broker has failed, which counts as the first attempt. If that query has worked, a
+/// connection is opened only to read the TLS certificate.
 async fn try_twice(
     pool: &Pool,
     to: &Target,
@@ -216,8 +217,8 @@ impl Brokers {
         brokers
     }
 
-    /// Whether clients can use each active broker at the listener of `pool`, the one of the
-    /// bootstrap address. A broker that has failed before gets a second attempt.
+    /// Checks whether clients can connect to each active broker at the listener of `pool`, which is
+    /// that of the bootstrap address. A broker whose query has failed gets a second attempt.
     pub(crate) async fn entrances(
         &self,
         pool: &Arc<Pool>,
@@ -299,7 +300,8 @@ impl Brokers {
         (space, warning)
     }
 
-    /// The topics on which the user lacks DESCRIBE. A broker would log each query of them.
+    /// The topics on which the principal lacks DESCRIBE. A broker would log a denial for each query
+    /// about one of them.
     pub(crate) async fn hidden_topics(
         &self,
         settings: &PeerSettings,

@@ -64,7 +64,7 @@ impl<'a> Listener<'a> {
     }
 }
 
-/// The active brokers of a cluster, and the way to them.
+/// The active brokers of a cluster, with the client config and the listener for queries to them.
 pub(crate) struct Brokers<'a> {
     pub(crate) settings: &'a PeerSettings,
     pub(crate) cluster_id: &'a str,
@@ -73,8 +73,8 @@ pub(crate) struct Brokers<'a> {
 }
 
 impl Brokers<'_> {
-    /// Queries the replicas until their logs can be compared. Each round adds a question, and the
-    /// proofs have a limited number of them.
+    /// Queries the replicas of `partitions` until their logs can be compared. The answers of one
+    /// round determine the queries of the next, and the number of rounds is limited.
     pub(crate) async fn collect(&self, partitions: &[FoundPartition<'_>]) -> Answers {
         let mut answers = Answers::new();
         let mut queries = Vec::from_iter(partitions.iter().flat_map(|found| {

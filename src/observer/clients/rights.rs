@@ -1,5 +1,5 @@
-//! Which topics the principal may describe. That evidence tells a hidden topic from a deleted one,
-//! and replaces the list of a broker that cannot give one.
+//! Finds out which topics the principal may describe. That tells a hidden topic from a deleted one.
+//! It also shows whether topics can be hidden if a broker cannot list its log directories.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +13,9 @@ const TOPIC: i8 = 2;
 const PREFIXED: i8 = 4;
 const BATCH_MAX: usize = 500;
 
-/// Asks about `names` until the broker denies one. It logs each denial, so the requests grow from
-/// one name. Returns the names that the principal may describe, and whether that is true of all.
+/// Checks the DESCRIBE permission on the topics `names`, until the broker denies one. The broker
+/// logs each denial, so the first request has one name, and later ones have more. Returns the names
+/// that were allowed, and whether all were.
 pub(super) async fn allowed(
     connection: &mut Connection,
     mut names: &[String],

@@ -32,7 +32,7 @@ const GROUP_MS: u64 = 2_000;
 const SLICED_CHANGES_MIN: usize = 1_000;
 const PARTITION_KIND: &str = "partition";
 
-/// What a sentence starts with.
+/// The topic or broker that a [`Sentence`] starts with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Subject {
     #[default]
@@ -98,7 +98,7 @@ pub fn requester(by: &Audit) -> String {
     format!("{} from {}", OneLine(&by.principal), quote(&by.address))
 }
 
-/// Explains lines that lack a [`requester`].
+/// The note for users that explains why a line does not say who requested the change.
 pub const NO_REQUESTER: &str = "Only kraftd controllers with kraftd.audit.records=true record who \
     made a change.";
 
@@ -149,13 +149,13 @@ pub struct Line {
     pub unclean: usize,
     /// A client has requested the change, but the log does not say which.
     pub lacks_requester: bool,
-    /// How bad the line is, if it begins an outage.
+    /// The severity of the line, if it has a fencing, an offline partition or an unclean election.
     pub harm: Option<Severity>,
     /// How many changes of partitions the line has. One change can have two effects.
     change_count: usize,
     /// The brokers that all its changes are about.
     brokers: BrokerIds,
-    /// The line stands for records that may have changed anything.
+    /// The line stands for missing or unreadable records, which may have changed anything.
     is_unknown: bool,
 }
 
@@ -165,7 +165,8 @@ impl Line {
         self.kind != PARTITION_KIND
     }
 
-    /// Whether `filter` selects all that this line counts. The line does not know that of a topic.
+    /// Whether `filter` selects all changes that this line counts. A line does not record its
+    /// topics, so a filter by topic matches only a line about missing or unreadable records.
     pub fn is_within(&self, filter: &Filter) -> bool {
         let has_kind =
             |kind: &String| kind == self.kind || (kind == PARTITION_KIND && self.change_count > 0);
@@ -176,7 +177,7 @@ impl Line {
     }
 }
 
-/// A change that a line can have.
+/// One change in a line: a full event, or a partition change that is only counted.
 #[derive(Clone, Copy)]
 enum Item<'a> {
     Event(&'a Event),
@@ -216,9 +217,11 @@ struct Draft {
     throttles: Option<Throttles>,
     /// The partitions whose only replica is in another directory.
     emptied: Vec<String>,
-    /// The number of rescues, and the log ends of the first one.
+    /// The number of elections of a more complete replica than Kafka would elect, and the log ends
+    /// in the first one.
     rescues: Option<(usize, String)>,
-    /// The partitions whose comparison has ended with a doubt.
+    /// The partitions whose election may have lost messages, by the reason that the comparison of
+    /// the replicas' logs has given.
     doubts: BTreeMap<Doubt, Vec<String>>,
 }
 
@@ -277,13 +280,14 @@ impl Draft {
                 let replicas = states.flat_map(|state| &state.replicas);
                 BTreeSet::from_iter(replicas.copied()).into_iter().collect()
             }
-            // The line of a throttle can get those of other brokers.
+            // The line of a throttle may absorb the throttles of other brokers, so it belongs to no
+            // single broker.
             _ if self.throttles.is_some() => BrokerIds::new(),
             _ => change.broker().into_iter().collect(),
         };
     }
 
-    /// Whether a change of a partition without a cause belongs here.
+    /// Whether `item`, a change of a partition without a known cause, belongs to this line.
     fn accepts(&self, item: Item<'_>) -> bool {
         let (_, time, by) = item.origin();
         let is_near = self.line.by == *by && self.began.0.abs_diff(time.0) <= GROUP_MS;
@@ -301,7 +305,8 @@ impl Draft {
             && line.brokers.iter().any(|id| item.is_about_broker(*id))
     }
 
-    /// Takes `head` as the cause of the line, if that ends the large change which the line has.
+    /// Makes `head` the cause of the line, if it is the broker record that ends a large change
+    /// whose earlier slices the line has counted. Returns whether it is.
     fn adopt_cause(&mut self, head: Item<'_>) -> bool {
         let Item::Event(event) = head else {
             return false;
@@ -369,7 +374,8 @@ impl Draft {
         }
     }
 
-    /// Notes what the sentence names of a change, beyond its count.
+    /// Records the details of a partition change that the sentence mentions besides the counts,
+    /// such as an unclean election or a possible loss.
     fn add_details(&mut self, change: &PartitionChange, effect: Effect) {
         let name = || format!("{}-{}", change.topic, change.index);
 
@@ -482,7 +488,8 @@ impl Causes {
         self.push_with(batch, &[])
     }
 
-    /// [`Self::push`] with the batch's changes that have no event. No filter applies to those.
+    /// Adds the events of the next batch, and its `counted` partition changes, which have no event.
+    /// The filter does not apply to those. Returns the lines that are complete.
     pub fn push_with<'e>(
         &mut self,
         batch: impl IntoIterator<Item = &'e Event>,

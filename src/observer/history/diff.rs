@@ -42,7 +42,8 @@ impl Changes<'_> {
         self.write_json_of(None, out)
     }
 
-    /// [`Self::write_json`] with only the changes of a topic, if one is named.
+    /// Writes the JSON document of [`Self::write_json`]. With a `topic`, it has only the changes of
+    /// that topic.
     ///
     /// # Errors
     /// If writing to `out` fails.

@@ -10,8 +10,8 @@ use smallvec::SmallVec;
 
 use super::change::{PartitionChange, isr_change};
 
-/// The effects that are counted, each a noun and what follows it. They count changes, not
-/// partitions: one ISR can expand twice.
+/// The effects that are counted, each as a noun and the words after it. The counts are of changes,
+/// not of partitions: one ISR can expand twice.
 pub(super) const EFFECTS: [(&str, &str); 11] = [
     ("leader", " moved"),
     ("partition", " offline"),

@@ -27,7 +27,8 @@ use super::filter::is_bookkeeping;
 use super::surplus::Surplus;
 use crate::observer::tree::{Provenance, iso_time};
 
-/// The partitions of so many records fit into the processor's cache.
+/// The number of records whose partitions are preloaded together. So many fit into the processor's
+/// cache.
 const PRELOADED_RECORDS: usize = 128;
 
 /// One committed change.
@@ -120,7 +121,7 @@ fn is_of_creation((id, name): &(Uuid, String), record: &Record) -> bool {
         Record::Config(config) => {
             config.resource_type == configs::TOPIC && config.resource_name == *name
         }
-        // It follows a `min.insync.replicas` of the new topic.
+        // A ClearElrRecord follows the `min.insync.replicas` config of a new topic.
         Record::ClearElr(clear) => clear.topic_name == *name,
         _ => false,
     }
@@ -161,7 +162,8 @@ impl Feed {
         self.apply_of(None, batch, events);
     }
 
-    /// [`Self::apply`] with only the records that [`is_needed`] for `topic`.
+    /// Applies the next batch and adds its events. With a `topic`, it skips the records that the
+    /// history of that topic does not need; see [`is_needed`].
     pub(in crate::observer) fn apply_of(
         &mut self,
         topic: Option<&str>,
@@ -172,8 +174,8 @@ impl Feed {
         events.extend(all);
     }
 
-    /// Applies the next batch, and shows its records to `visitor` too. Returns the events of all
-    /// but the `surplus`, and the changes of partitions among that.
+    /// Applies the next batch, and also passes each record to `visitor`. The records that `surplus`
+    /// selects get no event. Returns the events, and the partition changes that were only counted.
     pub fn apply_beside(
         &mut self,
         batch: &Batch,
@@ -228,8 +230,9 @@ impl Feed {
         collector.finish(self.image())
     }
 
-    /// Continues with the image of a snapshot, because the log before it is missing. Reports the
-    /// gap, and with `compares` its net changes, if the image before it is known.
+    /// Continues with the image of a snapshot, because the log before it is missing. Adds an event
+    /// for the gap. With `compares`, also adds the differences between the images before and after
+    /// the gap, if the feed has the earlier one.
     pub fn jump(&mut self, image: Image, at: Provenance, compares: bool, events: &mut Vec<Event>) {
         let first = self.position();
         let last = at.offset;
@@ -260,7 +263,7 @@ struct Collector<'a, V> {
     /// The partition before the current record, if its change is only counted.
     earlier_state: Option<EarlierState>,
     audits: BTreeMap<Offset, Arc<Audit>>,
-    /// The rescues in the batch, by the offset of their elections.
+    /// The batch's elections of a more complete replica than Kafka would elect, by their offset.
     rescues: BTreeMap<Offset, Rescue>,
     comparisons: BTreeMap<Offset, Comparison>,
     events: Vec<Event>,
@@ -335,7 +338,7 @@ impl<V> Collector<'_, V> {
         self.events.push(event);
     }
 
-    /// Decides whether a record gets no event, and notes that.
+    /// Returns whether the record gets no event. If so, notes its position in `surplus`.
     fn leave_out(
         &mut self,
         image: &Image,
@@ -377,8 +380,9 @@ impl<V> Collector<'_, V> {
         true
     }
 
-    /// The partition before `change`, if a count says all about that change. A line also names the
-    /// topics of reassignments, and the elections that may lose messages.
+    /// The state of the partition before `change`, if it is enough to count that change. `None` for
+    /// a reassignment, or an election that may lose messages: those need an event, because a line
+    /// names their topics or partitions.
     fn state_before_plain(
         &self,
         image: &Image,
@@ -495,7 +499,8 @@ impl<V> Collector<'_, V> {
 
 /// Whether no other ACL matches all resources of `added`. `acls` may contain `added` or not.
 ///
-/// With `allow.everyone.if.no.acl.found=true`, which Kafka hides, everyone had access until then.
+/// With `allow.everyone.if.no.acl.found=true`, which DescribeConfigs does not show, everyone had
+/// access to a resource until its first ACL.
 pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
     let mut matching = acls.matching(added.resource_type, &added.resource_name);
     !matching.any(|other| other != added && other.covers(added))

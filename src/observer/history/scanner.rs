@@ -21,8 +21,8 @@ use super::filter::is_bookkeeping;
 use crate::observer::tree::Provenance;
 use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 
-/// After so many changes within the window, the scanner skips to the last so many records of the
-/// log. That bounds its time and memory, and still finds the newest changes.
+/// Once the scanner has found this many changes, it ignores all records except the last
+/// `CHANGES_MAX` of the log. That bounds its time and memory, and still finds the newest changes.
 pub(in crate::observer) const CHANGES_MAX: usize = 5_000;
 /// The number of characters that the scanner keeps of a config value, which is more than a summary
 /// shows.
@@ -156,7 +156,8 @@ impl ChangeScanner {
             return;
         }
 
-        // A large topic has hundreds of records, so such events need no limit.
+        // The creation of a large topic takes hundreds of records, so there are few such events,
+        // and `CHANGES_MAX` need not limit them.
         if let Record::Topic(topic) = record {
             self.creation = Some(Creation {
                 topic_id: topic.topic_id,
@@ -238,7 +239,8 @@ fn is_first_of_its_resource(image: &Image, added: &AccessControlEntryRecord) -> 
     is_first_acl(image.acls(), &pattern)
 }
 
-/// What a candidate changes in `image`. `None` if that is nothing, or harmless.
+/// What a record that passed [`is_candidate`] changes in `image`. `None` if that is nothing, or
+/// harmless.
 fn change_of(image: &Image, record: &Record) -> Option<Change> {
     match record {
         Record::AccessControlEntry(added) => {

@@ -1,12 +1,13 @@
-//! The records that get no event, because newer ones would displace it at once. An event costs ten
-//! times as much as the replay of its record.
+//! The surplus of a large change: the records that get no event, because newer events would at once
+//! push theirs out of the recent changes. An event costs ten times as much as the replay of its
+//! record.
 
 use kraftd_core::records::Record;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, Timestamp};
 
-/// The surplus of some batches. Each type of record has its own limit, so that many records of one
-/// type never hide a rare one. The default has no surplus.
+/// Selects the records of some batches that get no event. Each type of record has its own limit, so
+/// that many records of one type never hide a rare one. The default selects no record.
 #[derive(Debug, Default)]
 pub struct Surplus {
     /// For each API key, how many of the next records are surplus.

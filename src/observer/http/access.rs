@@ -291,7 +291,8 @@ fn hides_any(rules: &AuthorizerRules, acls: &Acls, requester: Requester<'_>) -> 
                 .filter(|operation| [operation.code(), OPERATION_ALL].contains(&acl.operation))
                 .any(|operation| !is_allowed(operation, resource))
         } else {
-            // The permission for `*` may rest on this default, which any ACL ends for its topic.
+            // The permission for `*` may come only from `allow.everyone.if.no.acl.found`, which
+            // does not apply to a topic that has an ACL.
             rules.allow_everyone_if_no_acl_found
                 && acl.resource_type == topic_type
                 && !is_allowed(Operation::DescribeConfigs, resource)

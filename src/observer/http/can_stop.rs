@@ -19,7 +19,8 @@ use super::workers::Workers;
 use crate::observer::source::live::Live;
 
 const POLL: Duration = Duration::from_millis(25);
-/// The time limit of a proof. A follower gets a report every second, and a proof needs up to four.
+/// The time limit for proving that the other nodes are alive. A follower gets the leader's report
+/// every second, and a proof needs up to four reports.
 pub(super) const PROOF_MS_MAX: u64 = 6_000;
 
 /// With broker access only, the time limit for reading the cluster again after a proof.

@@ -36,7 +36,7 @@ pub(super) fn respond(
     Ok(response)
 }
 
-/// Marks a document of the metadata up to `offset`.
+/// Adds the header `kraftd-offset`: the last offset of the metadata that the response shows.
 pub(super) fn up_to(offset: Offset, mut response: Response) -> Response {
     (response.headers_mut()).insert("kraftd-offset", offset.0.into());
     response

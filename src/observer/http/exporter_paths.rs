@@ -11,8 +11,9 @@ use super::settings::Level;
 /// The beginnings of the paths that only kraftd has.
 const OWN_PREFIXES: [&str; 4] = ["/api/", "/page/", "/livez", "/readyz"];
 
-/// The route of kraftd that stands for the exporter's path in this request. It is one for metrics
-/// or health, so no client reads more than before. `anonymous` is what it reads without a password.
+/// Maps a request for one of the exporter's paths to a route of kraftd. That is always `/metrics`
+/// or `/livez`, so no client can read more than it could from the exporter. `anonymous` is the
+/// level that this client may read without a password.
 pub(super) fn route(request: &Parts, anonymous: Level) -> Option<&'static str> {
     match request.uri.path() {
         "/" => is_scrape(request, anonymous).then_some("/metrics"),

@@ -13,9 +13,9 @@ use tokio::time::Instant;
 use super::response::Error;
 
 /// The number of wrong passwords that need no backoff between them.
-const BURST: u32 = 10;
+const FREE_ATTEMPTS: u32 = 10;
 /// One wrong password is forgotten in this time.
-const PAUSE: Duration = Duration::from_secs(60);
+const FORGET_TIME: Duration = Duration::from_secs(60);
 /// The maximum number of pairs of an address and a user. Beyond it, the pair with the fewest wrong
 /// passwords is forgotten.
 const PAIRS_MAX: usize = 10_000;
@@ -40,7 +40,7 @@ impl Guesses {
     /// Fails if the pair has no attempt left.
     pub(super) fn admit(&self, pair: u64, now: Instant) -> Result<(), Error> {
         let cleared = self.cleared.lock().unwrap_or_else(PoisonError::into_inner);
-        let latest = now + PAUSE * (BURST - 1);
+        let latest = now + FORGET_TIME * (FREE_ATTEMPTS - 1);
         if cleared.get(&pair).is_none_or(|time| *time <= latest) {
             return Ok(());
         }
@@ -57,7 +57,7 @@ impl Guesses {
         {
             cleared.remove(&least);
         }
-        cleared.insert(pair, time + PAUSE);
+        cleared.insert(pair, time + FORGET_TIME);
     }
 }
 
@@ -69,14 +69,14 @@ mod tests {
     fn limit_hits_one_pair_outlasts_other_names_and_ends() {
         let (guesses, now) = (Guesses::default(), Instant::now());
         let pair = |address: &str, user: &str| guesses.pair(address.parse().unwrap(), user);
-        (0..BURST).for_each(|_| guesses.count(pair("2001:db8::1", "ann"), now));
+        (0..FREE_ATTEMPTS).for_each(|_| guesses.count(pair("2001:db8::1", "ann"), now));
         (0..=PAIRS_MAX).for_each(|it| guesses.count(pair("2001:db8::1", &it.to_string()), now));
         assert_eq!(guesses.cleared.lock().unwrap().len(), PAIRS_MAX);
         for (address, user, time, is_admitted) in [
             ("2001:db8::2", "ann", now, false),
             ("2001:db8:1::1", "ann", now, true),
             ("2001:db8::1", "bob", now, true),
-            ("2001:db8::1", "ann", now + PAUSE, true),
+            ("2001:db8::1", "ann", now + FORGET_TIME, true),
         ] {
             assert_eq!(
                 guesses.admit(pair(address, user), time).is_ok(),

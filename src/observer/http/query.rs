@@ -54,7 +54,8 @@ impl Query {
         Ok(self.read(name, str::parse)?.unwrap_or(false))
     }
 
-    /// [`Self::read`] for a value in which each space counts, such as a principal.
+    /// Parses a parameter without trimming it, for a value in which each space counts, such as a
+    /// principal.
     pub(super) fn read_exact<T, E: std::fmt::Display>(
         &self,
         name: &str,

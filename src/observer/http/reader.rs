@@ -36,7 +36,8 @@ use crate::observer::tree::{Provenance, View};
 /// The pause between two steps of the follower. It joins many small commits into one step, and
 /// leaves the processors to the node. Requests do not wait for it.
 const STEP_PAUSE: Duration = Duration::from_millis(50);
-/// The same pause while a client waits for events. It only lets requests in.
+/// The pause between two steps while a client waits for events. It only gives requests a chance to
+/// take the follower's lock.
 const SUBSCRIBED_PAUSE: Duration = Duration::from_millis(1);
 /// From this size on, a cluster gets less work in the background while no client reads it.
 const LARGE_CLUSTER_PARTITIONS: usize = 100_000;
@@ -45,15 +46,16 @@ const READ_TIME: Duration = Duration::from_secs(600);
 /// How far the follower may fall behind while no client reads. It is about the log between two
 /// snapshots, and the first request must replay it.
 const UNREAD_RECORDS_MAX: i64 = 500_000;
-/// How often the follower then looks whether it must go on.
+/// How often the follower checks whether it must continue, while no client reads.
 const UNREAD_PAUSE: Duration = Duration::from_millis(500);
-/// The steps of the follower that a request takes at most. They are enough for those records.
+/// The maximum number of follower steps that one request runs. They are enough to replay
+/// [`UNREAD_RECORDS_MAX`] records.
 const REQUEST_STEPS_MAX: usize = 4;
 /// A node can apply records before its disk has them. A request waits this long for the disk.
 const DISK_WAIT_MAX: Duration = Duration::from_millis(200);
 const DISK_PAUSE: Duration = Duration::from_millis(2);
 /// How long an earlier state stays in memory after its last use.
-const PAST_TIME: Duration = Duration::from_secs(60);
+const PAST_KEPT_TIME: Duration = Duration::from_secs(60);
 /// The shortest and the longest interval between two diagnoses in the background.
 const DIAGNOSIS_INTERVAL_MIN: Duration = Duration::from_secs(2);
 const DIAGNOSIS_INTERVAL_MAX: Duration = Duration::from_secs(20);
@@ -106,12 +108,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Runs `step`, and returns `None` after a panic, which has been logged. The next step may succeed.
-fn survive<T>(step: impl FnOnce() -> T) -> Option<T> {
+fn catch_panic<T>(step: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(step)).ok()
 }
 
-/// Whether the image is stable enough to count. The counts keep their image, and a start or a gap
-/// may still change every partition.
+/// Whether the image is stable enough to count its partitions. The counts keep their image in
+/// memory, and catching up or an unfinished epoch bump may still change every partition.
 fn is_settled(published: &PublishedState) -> bool {
     published.is_current && !gap::is_unfinished(&published.image)
 }
@@ -154,7 +156,8 @@ impl Reader {
         self.live.published().image.partition_count() >= LARGE_CLUSTER_PARTITIONS
     }
 
-    /// Whether the work in the background can wait for a request. In a small cluster it is cheap.
+    /// Whether the cluster is large and no client has read it lately, so that the background work
+    /// can wait for a request. In a small cluster that work is cheap.
     fn is_unread(&self) -> bool {
         let is_read = lock(&self.last_request).is_some_and(|time| time.elapsed() < READ_TIME);
         self.is_large() && !is_read && !self.live.recent().has_subscribers()
@@ -169,7 +172,7 @@ impl Reader {
     /// The current metadata. Blocks while changes are replayed, and their partitions are counted.
     fn current(&self) -> Metadata {
         let mut follower = lock(&self.follower);
-        // A newer state with each step could stay out of reach.
+        // The goal is fixed once: on a busy node, the follower might never reach the newest state.
         let published = self.live.published();
         let deadline = Instant::now() + DISK_WAIT_MAX;
 
@@ -212,7 +215,8 @@ impl Reader {
         cluster.recurring_problems = lock(&self.recurrences).recurring_problems(now);
 
         Observation {
-            // The view from the brokers says itself whether all of them have told their values.
+            // With broker access only, `cluster` has the values that the brokers report, and
+            // whether all have reported. So only the configured value is passed.
             stated_min_isr: match cluster.source.broker_view() {
                 Some(_) => self.settings.min_isr(),
                 None => metadata.counts.default_min_isr.static_value(),
@@ -225,7 +229,7 @@ impl Reader {
         }
     }
 
-    /// The series, as far as the log is read.
+    /// The time series for the page's graphs, as far as the log is read.
     pub(super) fn series(&self) -> Series {
         lock(&self.follower).series().clone()
     }
@@ -320,10 +324,10 @@ impl Reader {
         loop {
             sleep(interval).await;
             self.live.activity().search_allowed().await;
-            lock(&self.past).take_if(|(.., used)| used.elapsed() > PAST_TIME);
+            lock(&self.past).take_if(|(.., used)| used.elapsed() > PAST_KEPT_TIME);
             self.topic_histories.forget_unused();
 
-            let took = survive(|| self.note_problems(acceptance));
+            let took = catch_panic(|| self.note_problems(acceptance));
             interval = took.map_or(DIAGNOSIS_INTERVAL_MAX, |took| {
                 (took * DIAGNOSIS_BACKOFF).clamp(DIAGNOSIS_INTERVAL_MIN, DIAGNOSIS_INTERVAL_MAX)
             });
@@ -371,7 +375,7 @@ impl Reader {
                 *lock(&self.counts) = Arc::default();
             }
 
-            let step = survive(|| {
+            let step = catch_panic(|| {
                 let mut follower = lock(&self.follower);
                 let before = follower.position();
                 let goal = self.live.published();

@@ -93,7 +93,8 @@ impl Service {
         }
     }
 
-    /// The route that stands for a path of the exporter whose port this node serves.
+    /// The route of kraftd that serves this request, if this node has taken over a metrics
+    /// exporter's port and the request is for one of its paths.
     fn exporter_route(&self, request: &Parts) -> Option<&'static str> {
         if !self.access.settings.is_of_exporter {
             return None;
@@ -350,15 +351,16 @@ impl Service {
         }
     }
 
-    /// Passes the answer of `can-stop` to `finish`, on a worker. A yes needs a second answer, on
-    /// evidence from after the question.
+    /// Passes the answer of `can-stop` to `finish`, on a worker. If the answer is yes, it is
+    /// computed again after a fresh proof that the other nodes are alive.
     async fn can_stop<T: Send + 'static>(
         &self,
         reader: &Arc<Reader>,
         query: &Query,
         finish: impl FnOnce(Answer) -> T + Clone + Send + Sync + 'static,
     ) -> Result<T, Error> {
-        // A request that waits holds no answer.
+        // Each answer is built and consumed on the worker, so a request that waits for the proof
+        // keeps none in memory.
         let respond = |proven: Option<QuorumView>| {
             let facts = self.facts(reader);
             let reader = Arc::clone(reader);

@@ -1,5 +1,5 @@
-//! The budget of requests: each kind of work has few threads, so that it can neither starve the
-//! controller nor delay the other kinds.
+//! Limits the threads that requests use: each kind of work has only a few, so that it can neither
+//! starve the controller nor delay the other kinds.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;

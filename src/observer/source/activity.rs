@@ -1,7 +1,8 @@
 //! Whether the node is in the middle of a large change, such as the fencing of a broker.
 //!
-//! A search of all partitions keeps its image meanwhile, so the node would hold each partition
-//! twice that changes during the search. Its result would also be outdated at once.
+//! A background search of all partitions keeps its image in memory while it runs. During a large
+//! change, the node would hold two copies of each partition that changes, and the result would be
+//! outdated at once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +10,13 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use tokio::time::{Instant, sleep};
 
-/// A commit of so many records is a part of a burst. It is less than one slice of the controller.
+/// A commit of at least this many records is part of a burst. The controller writes a large change
+/// in slices of more records than this.
 const BURST_RECORDS: i64 = 500;
-/// A burst ends after this time without such a commit.
+/// A burst ends after this time without a commit of [`BURST_RECORDS`] or more.
 const CALM_TIME: Duration = Duration::from_millis(200);
-/// Work in the background must go on beside a client that never stops writing.
+/// The longest time for which a burst delays background work, which must go on even if a client
+/// never stops writing.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -53,7 +56,7 @@ impl Activity {
             .is_none_or(|start| now - start >= WAIT_MAX)
     }
 
-    /// Waits for [`Self::allows_search`].
+    /// Waits until a background search may run: the burst has ended, or has lasted for `WAIT_MAX`.
     pub async fn search_allowed(&self) {
         while !self.allows_search(Instant::now()) {
             sleep(CALM_TIME / 4).await;

@@ -77,7 +77,7 @@ impl ChangeLog {
 pub struct RecentChanges {
     /// The changes to show, the newest first.
     pub shown: Vec<RecentChange>,
-    /// The number of those that are known, but not shown.
+    /// The number of further changes that are known, but not shown.
     more: usize,
     /// All changes after this time are known.
     since: Timestamp,
@@ -222,7 +222,8 @@ impl RecentChanges {
         Some(format!("{bound}{} more", number(self.more)))
     }
 
-    /// A sentence if the window was cut short.
+    /// A sentence that says since when the changes are known. `None` if they are known for the
+    /// whole window.
     pub fn limit(&self, now: Timestamp) -> Option<String> {
         if self.is_complete {
             return None;

@@ -41,7 +41,7 @@ impl Span<'_> {
     }
 }
 
-/// What is known after all events.
+/// Where the history begins, and the state after its last event.
 #[derive(Debug)]
 pub struct History {
     /// Where the history begins. `None` for a source without records.

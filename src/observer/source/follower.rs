@@ -57,7 +57,8 @@ impl LogFollower {
         self.next = self.next.max(offset);
     }
 
-    /// The start of `log`, if that has passed this position. An open segment may still be readable.
+    /// The start offset of `log`, if the node has deleted or replaced the records at this position.
+    /// A segment that is already open may still be readable.
     pub fn passed_by(&self, log: &PublishedState) -> Option<Offset> {
         Some(log.log_start.max(log.replaced_log_end)).filter(|start| self.next < *start)
     }

@@ -28,8 +28,8 @@ use crate::observer::tree::Provenance;
 
 /// The maximum number of reads, each of about 1 MiB, in one step.
 const READS_MAX: usize = 8;
-/// How many changes of partitions get an event in each step of a burst. The next step would
-/// displace more.
+/// How many partition changes get an event in each step of a burst. More would be wasted, because
+/// the events of the next step push them out of the recent changes.
 const BURST_EVENTS: usize = 100;
 
 pub struct HistoryFollower {
@@ -42,7 +42,7 @@ pub struct HistoryFollower {
     causes: Causes,
     timeline: Arc<Timeline>,
     series: SeriesRecorder,
-    /// The follower has read the log of the node's start.
+    /// The follower has reached the end of the log at least once since the node caught up.
     has_caught_up: bool,
 }
 
@@ -108,8 +108,8 @@ impl HistoryFollower {
         self.feed.end()
     }
 
-    /// The timeline of an image that ends at `end`. If the log is not read that far, the times of
-    /// states would be wrong, but a loss that has happened remains.
+    /// The timeline of an image that ends at `end`. If the timeline ends elsewhere, its times of
+    /// states would be wrong, so the result has only the possible losses, which stay true.
     pub fn timeline(&self, end: Offset) -> Arc<Timeline> {
         if self.timeline.end() == end {
             Arc::clone(&self.timeline)
@@ -251,7 +251,8 @@ impl HistoryFollower {
             return Ok(());
         }
 
-        // The recent changes could keep only a part of the net changes, so they get none.
+        // Report only the gap, not the differences across it: the recent changes might have room
+        // for only a part of those.
         let mut gap = Vec::new();
         self.series = SeriesRecorder::new(&image, end, at.time, min_isr);
         self.feed.jump(image, at, false, &mut gap);

@@ -28,15 +28,16 @@ use super::activity::Activity;
 use super::recent::Recent;
 use super::refreshed::Refreshed;
 
-/// The meter reports each second. If its thread is blocked, its facts become missing.
-const MEASURED_FOR: Duration = Duration::from_secs(30);
+/// The age at which the measurements of the brokers count as missing. They are renewed each second,
+/// unless the measuring thread is blocked.
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// What this node has measured at the brokers.
 #[derive(Debug)]
 struct Measured {
     at: Instant,
     brokers: Brokers,
-    /// The same facts, encoded for the node's own view.
+    /// `brokers`, encoded for the view that this node reports to others.
     report: Bytes,
 }
 
@@ -44,7 +45,7 @@ struct Measured {
 #[derive(Debug)]
 pub struct Sampled {
     pub diagnoses: Vec<Diagnosis>,
-    /// The followers that are in sync, and stand still.
+    /// The followers that are in the ISR, but whose replication has stalled.
     pub stalled: BTreeSet<i32>,
 }
 
@@ -65,12 +66,13 @@ pub struct Live {
     report: ArcSwap<NodeReport>,
     voters: Refreshed<BTreeMap<NodeId, VoterQueryResult>>,
     source: Refreshed<Source>,
-    protections: ArcSwapOption<Judged>,
+    protections: ArcSwapOption<CheckedProtections>,
 }
 
-/// The protections of this controller, with the cluster's mode at that time.
+/// The result of checking this controller's protections. `mode` is the cluster-wide value of
+/// [`PROTECTIONS`] at the time of the check.
 #[derive(Debug)]
-struct Judged {
+struct CheckedProtections {
     standings: Arc<[Standing]>,
     mode: Option<String>,
 }
@@ -208,7 +210,7 @@ impl Live {
             .filter(|(id, is_kraftd)| **is_kraftd && **id != status.node_id)
             .map(|(id, _)| *id);
 
-        // The proof of another directory with a voter's id does not hold that voter.
+        // A proven loss in another directory with the same node id does not apply to the voter.
         let held_voters = status.voters.iter().filter(|voter| {
             let key = ReplicaKey {
                 id: voter.id,
@@ -234,17 +236,19 @@ impl Live {
         &self.voters
     }
 
-    /// Where the image comes from. That changes only if it comes from the brokers.
+    /// Whether the image comes from the log or from the brokers. Only a view from the brokers
+    /// renews this value.
     pub const fn source(&self) -> &Refreshed<Source> {
         &self.source
     }
 
     fn measured(&self) -> Option<Arc<Measured>> {
         let last = self.measured.load_full();
-        last.filter(|measured| measured.at.elapsed() < MEASURED_FOR)
+        last.filter(|measured| measured.at.elapsed() < MEASUREMENT_AGE_MAX)
     }
 
-    /// The measurements for the node's own view; empty if the node does not measure.
+    /// The encoded measurements of the brokers, for the view that this node reports to others.
+    /// Empty if the node has no current ones.
     pub fn readings(&self) -> Bytes {
         let measured = self.measured();
         measured.map(|own| own.report.clone()).unwrap_or_default()
@@ -300,7 +304,7 @@ impl Live {
     }
 
     pub fn set_protections(&self, standings: Vec<Standing>, image: &Image) {
-        self.protections.store(Some(Arc::new(Judged {
+        self.protections.store(Some(Arc::new(CheckedProtections {
             standings: standings.into(),
             mode: own::stored_default(image, PROTECTIONS).map(str::to_owned),
         })));

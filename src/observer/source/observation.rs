@@ -1,5 +1,5 @@
-//! All that one look at a cluster has found. The collector of a command and the reader of a running
-//! node both return it, and each answer starts from it.
+//! Everything that is known about a cluster at one time. A command and the HTTP reader of a running
+//! node both build an observation, and `status`, `can-stop` and `access` start from it.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ impl Metadata {
     }
 }
 
-/// Why an observation may differ from the cluster. A text is a sentence.
+/// Why an observation may differ from the cluster. Each `String` is a sentence for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Doubt {
     NotReady(String),
@@ -77,7 +77,8 @@ impl Doubt {
         }
     }
 
-    /// Why no one can tell which nodes run now. `can-stop` judges hidden topics for each node.
+    /// The message if this doubt prevents `can-stop` from telling which nodes are running. Hidden
+    /// topics do not: `can-stop` judges them for each node.
     fn against_stop(&self) -> Option<&str> {
         Some(match self {
             Self::NotReady(text) | Self::OldView(text) | Self::NoReport(text) => text,
@@ -118,7 +119,7 @@ pub struct Observation {
     pub cluster_id: Option<String>,
     /// `min.insync.replicas` of the brokers' static configs, if it does not follow from `cluster`.
     pub stated_min_isr: Option<usize>,
-    /// The node that has looked; `None` for a command.
+    /// The status of the node that has made the observation; `None` for a command.
     pub status: Option<Arc<Status>>,
     pub now: Timestamp,
 }
@@ -141,7 +142,8 @@ impl Observation {
             .static_min_isr(self.image(), self.stated_min_isr)
     }
 
-    /// Reads all partitions, which only [`Self::subject`] needs.
+    /// Counts the partitions by condition. That reads all partitions, and only [`Self::subject`]
+    /// needs it.
     pub fn count(&mut self) {
         let defaults = MinIsrDefaults::new(self.image(), self.min_isr());
         Arc::make_mut(&mut self.metadata.counts).update(&self.metadata.image, defaults);
@@ -215,7 +217,8 @@ impl Observation {
         !self.doubts().iter().any(Doubt::is_of_content)
     }
 
-    /// Why the image may be older than the cluster's metadata, for an answer that still stands.
+    /// A sentence on why the image may be older than the cluster's metadata. It is a caveat for an
+    /// answer, and does not prevent one.
     pub fn staleness(&self) -> Option<String> {
         self.doubts().into_iter().find_map(|doubt| match doubt {
             Doubt::Files(text) | Doubt::OldView(text) => Some(text),
@@ -229,7 +232,7 @@ impl Observation {
         reason.map(str::to_owned)
     }
 
-    /// The whole cluster, with lists of a limited length.
+    /// The input for a diagnosis of the whole cluster, with lists of a limited length.
     pub fn subject(&self) -> Subject<'_> {
         Subject {
             counts: &self.metadata.counts,

@@ -5,7 +5,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// How long after the first request the requests wait. Later ones say what is still missing.
+/// Requests wait for the work until this long after the first one. Later requests do not wait, and
+/// their responses say what is still missing.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -27,7 +27,7 @@ pub enum Origin {
     },
 }
 
-/// Gets the bytes to read and those read.
+/// A progress callback, which gets the total number of bytes and the number read so far.
 type Progress<'a> = &'a mut dyn FnMut(u64, u64);
 
 impl Origin {
@@ -64,7 +64,7 @@ impl Origin {
         self.read_past(|path| past::load(path, at.unwrap_or_else(|| self.end()), progress))
     }
 
-    /// The image at the end, also if it has a [`Past::unknown_level`].
+    /// The image at the end, even if it has a feature level that this release does not know.
     pub fn load_for_diagnosis(&self, progress: Progress<'_>) -> Result<Past, Failure> {
         self.read_past(|path| past::load_past_levels(path, self.end(), progress))
     }

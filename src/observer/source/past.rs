@@ -62,7 +62,8 @@ pub fn parse_at(text: &str) -> Result<At, ParseAtError> {
     parse(text, Timestamp(jiff::Timestamp::now().as_millisecond()))
 }
 
-/// [`parse_at`] for the point after which changes are wanted; -1 precedes the log.
+/// Parses the point after which changes are wanted. It accepts the formats of [`parse_at`], and -1
+/// for the point before the first record.
 pub fn parse_after(text: &str) -> Result<At, ParseAtError> {
     match text {
         "-1" => Ok(At(Target::Offset(Offset(-1)))),
@@ -70,8 +71,9 @@ pub fn parse_after(text: &str) -> Result<At, ParseAtError> {
     }
 }
 
-/// [`parse_at`] for the end of a span that includes it. A date or a time stands for its last
-/// millisecond, so that `--until 2026-01-31` includes that day, and `--until 21:55` that minute.
+/// Parses the inclusive end of a span, in the formats of [`parse_at`]. A date or a time stands for
+/// its last millisecond, so that `--until 2026-01-31` includes that day, and `--until 21:55` that
+/// minute.
 pub fn parse_until(text: &str) -> Result<At, ParseAtError> {
     match parse_at(text)? {
         At(Target::Time(start)) => {
@@ -218,7 +220,8 @@ pub struct Past {
     pub cluster: Option<String>,
     /// The requested state has more records than could be read.
     pub lacks_records: bool,
-    /// A feature level that this release does not know, as a clause.
+    /// The error message about a feature level that this release does not know, without a full
+    /// stop.
     pub unknown_level: Option<String>,
     /// The timeline up to the image. It is empty unless it was requested, and the log reaches that
     /// offset.
@@ -259,7 +262,7 @@ impl Past {
                 self.lacks_records |= loss.lacks_records;
                 self.notes.push(loss.what);
             }
-            // The unreadable file may record such a loss.
+            // The unreadable file may say that this node has lost records, so assume that it has.
             Err(error) => {
                 self.lacks_records = true;
                 self.notes.push(error.to_string());
@@ -280,7 +283,8 @@ pub fn load<'a>(
     load_past_levels(path.into(), at, progress)?.known()
 }
 
-/// [`load`] for a diagnosis, which continues past an unknown feature level.
+/// Replays the files at `path` up to the target. Unlike [`load`], it accepts a feature level that
+/// this release does not know, which a diagnosis can tolerate.
 pub(super) fn load_past_levels(
     path: NamedPath<'_>,
     At(target): At,
@@ -291,14 +295,16 @@ pub(super) fn load_past_levels(
     })
 }
 
-/// [`load_past_levels`] with [`Past::changes`], from the same replay.
+/// Replays the files like [`load_past_levels`], and in the same pass collects the recent changes
+/// that can break clients in [`Past::changes`].
 pub(super) fn load_with_changes(
     path: NamedPath<'_>,
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Past, Failure> {
-    /// A quiet cluster writes 7,200 records between its hourly snapshots. Replaying this many adds
-    /// a few percent to the time for a million partitions.
+    /// How many records before the newest snapshot may be replayed to find the recent changes. A
+    /// quiet cluster writes 7,200 records between its hourly snapshots. Replaying this many adds a
+    /// few percent to the time for a million partitions.
     const EXTRA_RECORDS_MAX: i64 = 15_000;
 
     let reach = LogReach::Last {
@@ -316,7 +322,8 @@ pub(super) fn load_with_changes(
         })
     };
 
-    // A bad record before the newest snapshot must not cost the verdict.
+    // A corrupt record before the newest snapshot must not prevent the diagnosis, so try again from
+    // that snapshot.
     let past = load(reach).or_else(|_| load(Target::Newest.into()))?;
     Ok(Past { changes, ..past })
 }
@@ -324,7 +331,9 @@ pub(super) fn load_with_changes(
 /// The result of a replay: its image, and [`Past::unknown_level`].
 pub(super) type Replayed = (Image, Option<String>);
 
-/// [`load`] with the image that `read` builds; see [`Source::replay_since`].
+/// Opens the files at `path`, and lets `read` build the image from a replay up to `target`. Adds
+/// the image's position, and notes about damaged, missing or uncommitted records. `reach` says how
+/// far back the replay reads the log instead of a checkpoint; see [`Source::replay_since`].
 pub(super) fn load_with(
     path: NamedPath<'_>,
     reach: impl Into<LogReach>,
@@ -384,7 +393,7 @@ pub(super) fn load_with(
         notes.push(fault.to_string());
     }
     if let Some(note) = without_log(&source, provenance) {
-        lacks_records |= is_open_end && took_part(&source);
+        lacks_records |= is_open_end && was_in_quorum(&source);
         notes.push(note);
     }
 
@@ -435,16 +444,17 @@ struct Decoded {
     done_bytes: u64,
 }
 
-/// `inspect` gets each record, except for most new partitions, with the image before it.
+/// Applies all records of `replay` to an empty image. `inspect` gets each record, except for most
+/// new partitions, with the image before it.
 fn replay_all(
     name: &Path,
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
     mut inspect: impl FnMut(&Image, &ReplayedRecord),
 ) -> Result<Replayed, Failure> {
-    /// The records of one handover between the threads: few enough for the processor's cache, and
-    /// enough to make handovers rare.
-    const STEPS_MAX: usize = 1_024;
+    /// The number of records that the decoding thread passes to the replaying thread at once: few
+    /// enough for the processor's cache, and enough to make handovers rare.
+    const HANDOVER_RECORDS: usize = 1_024;
 
     let begin = replay.checkpoint().map_or_else(String::new, |id| {
         format!(" (the replay started with {})", checkpoint_name(id))
@@ -454,9 +464,9 @@ fn replay_all(
 
     let decode = |decoded: &mut Decoded| -> Result<bool, Failure> {
         decoded.steps.clear();
-        replay.fill(&mut decoded.steps, STEPS_MAX)?;
+        replay.fill(&mut decoded.steps, HANDOVER_RECORDS)?;
         (_, decoded.done_bytes) = replay.progress();
-        Ok(decoded.steps.len() == STEPS_MAX)
+        Ok(decoded.steps.len() == HANDOVER_RECORDS)
     };
 
     read_ahead(decode, |decoded| {
@@ -491,7 +501,7 @@ const fn is_directory(source: &Source) -> bool {
 }
 
 /// Whether the node of this directory ever was in a quorum.
-fn took_part(source: &Source) -> bool {
+fn was_in_quorum(source: &Source) -> bool {
     let mut files = [QUORUM_STATE_FILE, COMMIT_FILE].into_iter();
     files.any(|name| source.dir.join(name).exists())
 }
@@ -507,7 +517,7 @@ fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
         return is_new.then(|| format!("the log in {path} has no records"));
     }
 
-    Some(if took_part(source) {
+    Some(if was_in_quorum(source) {
         format!(
             "{path} has no segment (*.log), although this node took part in a quorum: the records \
              after the newest checkpoint are missing"

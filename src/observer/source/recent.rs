@@ -27,7 +27,8 @@ pub struct Recent {
 
 #[derive(Debug, Default)]
 struct Kept {
-    /// Each event has its number, because those of one offset can be of several kinds.
+    /// The events by kind. Each has a sequence number, which restores the order of events that have
+    /// the same offset but different kinds.
     events: BTreeMap<&'static str, Ring<(u64, Arc<Event>)>>,
     event_count: u64,
     lines: BTreeMap<&'static str, Ring<Arc<Line>>>,
@@ -133,7 +134,8 @@ impl Kept {
         self.complete_from = self.complete_from.max(offset.next());
     }
 
-    /// Notes that an event is missing which is not about a partition.
+    /// Notes that the event at `offset`, which is not about a partition, is missing. The complete
+    /// history then starts after it.
     fn start_after(&mut self, offset: Offset, time: Timestamp) {
         self.miss(offset);
         let offset = offset.next();
@@ -188,7 +190,7 @@ impl Recent {
         self.lock().start.get_or_insert(start);
     }
 
-    /// Takes all that `other` has, in place of its own.
+    /// Replaces the events and lines with those of `other`, which is left empty.
     pub fn replace(&self, other: &Self) {
         let taken = std::mem::take(&mut *other.lock());
         let mut kept = self.lock();
@@ -216,8 +218,9 @@ impl Recent {
         self.lock().lines_from
     }
 
-    /// From where no event is missing, apart from those of partitions; see [`Self::after`]. `None`
-    /// while the older log is being read, or if that failed.
+    /// The point from which no event is missing, apart from partition changes; [`Self::after`]
+    /// tells whether those are complete. `None` while the older log is being read, or if that
+    /// failed.
     pub fn start(&self) -> Option<Start> {
         self.lock().start
     }

@@ -8,10 +8,12 @@ use kraftd_diagnosis::facts::baseline::Baseline;
 use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::{Item, MetadataFile, Source};
 
-/// A small cluster has few batches with so many records, so its timeline stays exact.
+/// Only an old batch with at least this many records is skimmed. A small cluster has few such
+/// batches, so its timeline stays exact.
 const LARGE_BATCH_RECORDS: u32 = 100;
-/// The number of records that count as new. It is more than the timeline keeps partitions, and
-/// equals two restarts of a broker with 100,000 replicas.
+/// The number of records at the end of the log that are never skimmed. It is more than the number
+/// of partitions that the timeline keeps, and equals two restarts of a broker with 100,000
+/// replicas.
 const NEWEST_RECORDS: i64 = 500_000;
 
 /// The timeline of the files at `path` below `until`. Damage counts as a gap.
@@ -53,7 +55,8 @@ pub(super) fn add(timeline: &mut Timeline, batch: &Batch, end: Offset) {
     }
 }
 
-/// The answer to [`Timeline::wanted_baseline_offset`].
+/// Reads the snapshot that the timeline needs to judge a suspected loss: the oldest one from
+/// `history_start` on. The baseline is marked as unavailable if there is no readable one.
 pub(super) fn baseline(source: Option<&Source>, history_start: Offset) -> Baseline {
     let found = source.and_then(|source| read_baseline(source, history_start));
     found.unwrap_or_else(Baseline::unavailable)

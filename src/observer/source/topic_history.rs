@@ -25,7 +25,7 @@ use crate::observer::history::undo;
 /// How many topics stay in memory, and how long after their last use.
 const TOPICS_MAX: usize = 8;
 const KEPT_TIME: Duration = Duration::from_secs(60);
-/// The lines and the events that are kept of one topic.
+/// The maximum number of lines, and of events, that are kept of one topic.
 const ENTRIES_MAX: usize = 5_000;
 /// In a burst, the node drops events, so each refresh of a page would read the log again. The next
 /// read waits for this multiple of the time that the last one took.
@@ -36,9 +36,9 @@ const READ_BACKOFF: u32 = 10;
 pub struct TopicHistory {
     /// The lines, the oldest first.
     pub lines: VecDeque<Arc<Line>>,
-    /// The events that `--undo` has something to say about, the oldest first.
+    /// The events for which `--undo` prints a command or a note, the oldest first.
     pub events: VecDeque<Arc<Event>>,
-    /// Where both begin; `None` for a log without records.
+    /// Where `lines` and `events` begin; `None` for a log without records.
     pub start: Option<Start>,
     /// The log has older changes than these, or some that cannot be read.
     pub lacks_changes: bool,
@@ -142,7 +142,8 @@ struct Entry {
 pub struct TopicHistories(Mutex<Vec<Entry>>);
 
 impl TopicHistories {
-    /// Whether [`Self::read`] is due for this topic.
+    /// Whether the topic's history must be read from the log now, because the node's recent events
+    /// do not cover it.
     pub fn needs_read(&self, topic: &str, recent: &Recent) -> bool {
         let mut entries = self.lock();
         let Some(entry) = entries.iter_mut().find(|entry| entry.topic == topic) else {

@@ -13,7 +13,8 @@ use kraftd_core::records::{
 use kraftd_core::types::features::KRAFT_VERSION;
 use kraftd_core::types::{NodeId, Offset, PartitionId, Uuid};
 
-/// The next image. A reading that fails drops its draft, so the last image stays whole.
+/// The next image, while it is built from a broker's responses. If a query fails, the draft is
+/// dropped, so the previous image stays unchanged.
 pub(super) struct Draft {
     replayer: Replayer,
     /// The encoded records, if the caller keeps a history.
@@ -44,7 +45,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Sets the feature levels. Returns a clause about a level that this release does not know.
+    /// Sets the feature levels. Returns an error message if this release does not know one of them.
     pub(super) fn set_features(&mut self, mut levels: BTreeMap<String, i16>) -> Option<String> {
         for (name, _) in self.image().features().iter() {
             levels.entry(name.to_owned()).or_default();
@@ -153,7 +154,8 @@ impl Draft {
             self.add(change)?;
         }
 
-        // Queries of a partition name its leader epoch, which a change can only raise by one.
+        // Later queries about the partition need its exact leader epoch. A change record raises the
+        // epoch only by one, so after a larger jump the whole partition is written again.
         let changed = self.partition(&new);
         match changed.filter(|changed| changed.leader_epoch() != new.leader_epoch) {
             Some(changed) => {

@@ -17,10 +17,11 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::observer::clients::rights;
 
-const PERIOD: Duration = Duration::from_secs(60);
-/// The time until the next query after a change: a broker deletes a topic a moment after the
-/// metadata has.
-const SHORT_PERIOD: Duration = Duration::from_secs(5);
+const QUERY_INTERVAL: Duration = Duration::from_secs(60);
+/// The time until the next query after a hidden topic has appeared, or a visible one has gone. The
+/// topic may just have been deleted: a broker deletes its logs a moment after it has left the
+/// metadata.
+const RECHECK_DELAY: Duration = Duration::from_secs(5);
 
 struct List {
     hidden: BTreeSet<String>,
@@ -31,7 +32,7 @@ struct List {
 struct Entry {
     /// The hidden topics in the broker's last answer.
     hidden: Option<BTreeSet<String>>,
-    /// Why further topics may be hidden.
+    /// Why `hidden` may be incomplete or outdated.
     gap: Option<Reason>,
     /// The broker is fenced, or has an offline directory.
     cannot_list: bool,
@@ -45,13 +46,14 @@ struct Entry {
 #[derive(Default)]
 pub(super) struct HiddenTopics {
     brokers: BTreeMap<NodeId, Entry>,
-    /// The names in the lists that count as hidden without a further question.
+    /// The topic names from the brokers' lists that count as hidden, so [`Self::confirm`] does not
+    /// check their permissions again.
     denied: BTreeSet<String>,
 }
 
 impl HiddenTopics {
-    /// Queries the brokers whose turn has come, or with `is_urgent` all. Returns whether a broker
-    /// has named a topic that is new to this reader.
+    /// Sends DescribeLogDirs to the brokers whose next query is due, or with `is_urgent` to all.
+    /// Returns whether a broker has named a topic that neither `image` nor its previous list has.
     pub(super) async fn renew(
         &mut self,
         pool: &Arc<Pool>,
@@ -65,7 +67,7 @@ impl HiddenTopics {
         for (id, broker) in image.brokers() {
             let entry = self.brokers.entry(*id).or_default();
             if let Some(late) = entry.unanswered.take_if(|query| query.is_finished()) {
-                entry.learn(late.await.unwrap_or(Err(Reason::Unanswered)));
+                entry.store_list(late.await.unwrap_or(Err(Reason::Unanswered)));
             }
             if broker.fenced {
                 entry.unanswered.take().inspect(JoinHandle::abort);
@@ -81,7 +83,9 @@ impl HiddenTopics {
         for (id, mut query) in awaited {
             let entry = self.brokers.entry(id).or_default();
             match timeout_at(now + timeout, &mut query).await {
-                Ok(result) => has_news |= entry.learn(result.unwrap_or(Err(Reason::Unanswered))),
+                Ok(result) => {
+                    has_news |= entry.store_list(result.unwrap_or(Err(Reason::Unanswered)));
+                }
                 Err(_) => {
                     (entry.unanswered, entry.gap) = (Some(query), Some(Reason::Unanswered));
                     entry.cannot_list = false;
@@ -120,14 +124,15 @@ impl HiddenTopics {
             .collect()
     }
 
-    /// Adapts to a new image. A topic that has left the image is deleted, or hidden.
+    /// Forgets the hidden topics that are visible in the new `image`. If a topic has left the
+    /// image, the next queries come sooner, to tell whether it was deleted or is now hidden.
     pub(super) fn follow(&mut self, image: &Image, has_lost_topic: bool) {
         for entry in self.brokers.values_mut() {
             if let Some(names) = &mut entry.hidden {
                 names.retain(|name| image.topic_by_name(name).is_none());
             }
             if has_lost_topic && entry.gap.is_none() {
-                entry.due = entry.due.min(Some(Instant::now() + SHORT_PERIOD));
+                entry.due = entry.due.min(Some(Instant::now() + RECHECK_DELAY));
             }
         }
     }
@@ -150,12 +155,17 @@ impl HiddenTopics {
 }
 
 impl Entry {
-    /// Stores the result of a query. Returns whether the list has a name that the last list lacked.
-    fn learn(&mut self, result: Result<List, Reason>) -> bool {
+    /// Stores the result of a DescribeLogDirs query, and schedules the next query. Returns whether
+    /// the broker has named a hidden topic that its previous list lacked.
+    fn store_list(&mut self, result: Result<List, Reason>) -> bool {
         let is_known = |name| self.hidden.iter().any(|names| names.contains(name));
         let has_news = matches!(&result, Ok(list) if !list.hidden.iter().all(is_known));
 
-        let period = if has_news { SHORT_PERIOD } else { PERIOD };
+        let period = if has_news {
+            RECHECK_DELAY
+        } else {
+            QUERY_INTERVAL
+        };
         let period_ms = period.as_secs() * 1_000;
         let pause_ms = self.pause.after_ms(result.as_ref().err(), period_ms);
         self.due = Some(Instant::now() + Duration::from_millis(pause_ms));

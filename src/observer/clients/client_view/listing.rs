@@ -12,7 +12,7 @@ use kraftd_shell::client::peer::{Cluster, Connection};
 use super::draft::Draft;
 
 /// The maximum number of topics in one request.
-const BATCH: usize = 500;
+const TOPICS_PER_REQUEST: usize = 500;
 /// With more partitions than this, the response to a Metadata request for all topics is too large.
 const WHOLE_LIST_MAX: usize = 140_000;
 
@@ -28,8 +28,8 @@ pub(super) struct Listing<'a> {
 }
 
 impl Listing<'_> {
-    /// Reads the brokers, then the partitions. In this order, the timeline takes the changes of the
-    /// brokers for the cause.
+    /// Reads the brokers, then the partitions. The records of the brokers must come first, so that
+    /// the timeline treats them as the cause of the partition changes.
     pub(super) async fn read(mut self, protocol: SecurityProtocol) -> anyhow::Result<()> {
         self.read_brokers(protocol).await?;
         self.read_partitions().await?;
@@ -89,7 +89,7 @@ impl Listing<'_> {
         }
 
         troubled.sort_unstable();
-        for names in troubled.chunks(BATCH) {
+        for names in troubled.chunks(TOPICS_PER_REQUEST) {
             self.read_pages(names).await?;
         }
         Ok(())

@@ -1,8 +1,9 @@
 //! A cluster as its brokers show it to a client, for a process that cannot get the metadata log.
 //!
-//! A broker hides topics silently, and its metadata can be old. So each reading also collects
-//! evidence: the leader's report shows whether the broker is current, and the brokers' log
-//! directories show the hidden topics.
+//! A broker silently omits the topics that the principal may not describe, and its metadata can be
+//! outdated. So each refresh also collects evidence: the leader's report (its DescribeQuorum
+//! response) shows whether the broker is current, and the brokers' log directories show the hidden
+//! topics.
 
 mod draft;
 mod hidden;
@@ -40,8 +41,8 @@ use super::rights;
 /// fetch, which can wait for 500 ms.
 const CATCH_UP_TIME: Duration = Duration::from_millis(1_500);
 const CATCH_UP_POLL: Duration = Duration::from_millis(150);
-/// The shortest interval between two listings. The interval grows with the cluster, so that the
-/// listings' share of a broker's time stays the same.
+/// The shortest interval between two listings of all partitions. The interval grows with the
+/// cluster, so that the listings' share of a broker's time stays the same.
 const LISTING_PAUSE: Duration = Duration::from_secs(2);
 const PAUSE_PER_PARTITION: Duration = Duration::from_micros(300);
 const SETTINGS_PAUSE: Duration = Duration::from_secs(30);
@@ -49,16 +50,17 @@ const PAUSE_PER_TOPIC: Duration = Duration::from_millis(20);
 const PAUSE_PER_BROKER: Duration = Duration::from_millis(200);
 /// The timeout of a listing. A cold broker needs seconds for its first long list.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long one reading keeps trying further brokers.
+/// How long [`ClientView::renew`] keeps trying further brokers.
 const ROUND_TIME: Duration = Duration::from_secs(15);
 /// How many brokers are asked for the leader's report, and how often a listing is tried while
 /// brokers come and go.
 const ATTEMPTS: usize = 3;
 
-/// How much a reading renews.
+/// Which parts of the view [`ClientView::renew`] reads again.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// The parts whose turn has come, and the partitions after a change of the brokers.
+    /// The parts whose interval has passed, and the partitions if the set of active brokers has
+    /// changed.
     Due,
     All,
 }
@@ -72,8 +74,8 @@ pub(crate) struct ClientView {
     pub(crate) cluster_id: String,
     /// If the caller sets a list, it gets the encoded records of each change of the image.
     pub(crate) records: Option<Vec<Vec<u8>>>,
-    /// The principal has gained or lost the permission to see something, so `records` has changes
-    /// that no one has made.
+    /// The principal has gained or lost the permission to describe something. So `records` has
+    /// changes that come from this permission, and did not happen in the cluster.
     pub(crate) has_other_sight: bool,
     /// When the report in `limits` was requested.
     pub(crate) reported_at: Instant,
@@ -222,7 +224,7 @@ impl ClientView {
         let is_due = has_changed
             || self.listing_due <= Instant::now()
             || (self.limits.is_current && !was_current);
-        // The view never returns to an older state of another broker.
+        // Do not replace the image with the older metadata of a broker that is behind.
         let is_newest = self.limits.is_current || offset >= self.offset;
 
         let timeout = self.settings.request_timeout;
@@ -246,7 +248,8 @@ impl ClientView {
         self.limits.describe_quorum_error == Some(ErrorCode::ClusterAuthorizationFailed)
     }
 
-    /// Collects the evidence that the image has all topics.
+    /// Counts the topics that each broker hides from the principal, and stores the result in
+    /// `limits`. With `may_list`, an unknown topic name causes a new listing first.
     async fn read_hidden(
         &mut self,
         connection: &mut Connection,
@@ -286,8 +289,9 @@ impl ClientView {
         Ok(())
     }
 
-    /// Gets the leader's report, and waits until the broker has all that was committed then.
-    /// Returns the offset of the broker's metadata.
+    /// Gets the leader's DescribeQuorum response, and waits until the broker has applied the log up
+    /// to that high watermark. Notes in `limits` whether it has. Returns the offset of the broker's
+    /// metadata.
     async fn read_evidence(
         &mut self,
         connection: &mut Connection,
@@ -323,8 +327,9 @@ impl ClientView {
         Ok(offset)
     }
 
-    /// Whether a later report reaches `offset`; `None` without one. A broker ignores a quorum that
-    /// has lost its log, but still passes requests on to it.
+    /// Whether the leader's high watermark passes `offset` within [`CATCH_UP_TIME`]; `None` if the
+    /// leader does not report one. If it does not pass, the quorum may have lost its log: a broker
+    /// then keeps its newer metadata, but still forwards requests to that quorum.
     async fn has_committed(&mut self, broker: &HostPort, offset: i64) -> Option<bool> {
         let deadline = Instant::now() + CATCH_UP_TIME;
         loop {

@@ -1,4 +1,4 @@
-//! Gets the report of the quorum's leader through a broker.
+//! Gets the report of the quorum's leader, which is its DescribeQuorum response, through a broker.
 //!
 //! Without a leader, the broker queues such a request for a minute. So a broker gets no second
 //! request while the first is unanswered.
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 /// How long to wait for a report, which is longer than a broker keeps the request.
-const ANSWER_TIME: Duration = Duration::from_secs(70);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(70);
 
 type Query = JoinHandle<Result<(Connection, DescribeQuorumResponse), PeerError>>;
 
@@ -48,7 +48,7 @@ impl Reports {
             Some((address, open)) if address == *broker && open.is_logged_in() => open,
             _ => Connection::open(settings, broker)
                 .await?
-                .with_timeout(ANSWER_TIME),
+                .with_timeout(REPORT_TIMEOUT),
         };
         if !connection.can_describe_quorum() {
             self.idle = Some((broker.clone(), connection));

@@ -1,4 +1,5 @@
-//! Reads the configs of topics into a draft, each at the place where the brokers say it is set.
+//! Reads the configs of topics into a draft. Each value is stored for the topic, a broker or the
+//! cluster, according to the source that DescribeConfigs reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,18 +18,19 @@ use tokio::time::timeout;
 use super::draft::Draft;
 
 /// The maximum number of topics in one request. Each has about 35 configs.
-const BATCH: usize = 100;
+const TOPICS_PER_REQUEST: usize = 100;
 
 #[derive(Clone, Default)]
 pub(super) struct Settings {
     /// The topics on which the principal lacks DESCRIBE_CONFIGS.
     pub(super) closed: BTreeSet<String>,
-    /// The static `min.insync.replicas` of the brokers; see
+    /// The highest `min.insync.replicas` in the brokers' static configs; see
     /// [`kraftd_diagnosis::facts::broker_view::BrokerView::highest_static_min_isr`].
     pub(super) min_isr: Fact<usize>,
     /// The cluster and the brokers whose dynamic values were read before.
     known: BTreeSet<ConfigResource>,
-    /// The image has got values that no reading could see before.
+    /// The image has got values that were unreadable before, so they look like changes although no
+    /// one may have changed them.
     pub(super) has_revealed: bool,
 }
 
@@ -54,7 +56,7 @@ impl Settings {
         draft: &mut Draft,
         topics: &[String],
     ) -> anyhow::Result<()> {
-        for some in topics.chunks(BATCH) {
+        for some in topics.chunks(TOPICS_PER_REQUEST) {
             let question = Question {
                 topics: some.to_vec(),
                 keys: None,
@@ -79,8 +81,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Reads what topics inherit. A broker describes any topic with the values of the cluster, and
-    /// with its own.
+    /// Reads the defaults that topics inherit. The synonyms of any topic's configs show the
+    /// cluster-wide values, and those of the broker that responds.
     pub(super) async fn read_defaults(
         &mut self,
         connection: &mut Connection,
@@ -90,7 +92,7 @@ impl Settings {
     ) -> anyhow::Result<()> {
         let image = draft.image().clone();
         let names = image.topics_unordered().map(|topic| topic.name());
-        // A single topic may be deleted meanwhile.
+        // Ask about three topics, because a single one may have been deleted since the listing.
         let open = names.filter(|name| !self.closed.contains(*name)).take(3);
         let question = Question {
             topics: open.map(str::to_owned).collect(),

@@ -1,4 +1,4 @@
-//! Reads the view of one controller.
+//! Reads what one controller knows about the quorum: its view.
 //!
 //! Kafka has no request for it: only the leader responds to DescribeQuorum. So several requests
 //! each contribute a part, and a part stays unknown if its request is rejected. None of them

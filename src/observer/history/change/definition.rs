@@ -1,4 +1,5 @@
-//! A created or deleted topic, as far as its sentence and its undoing need it.
+//! The details of a created or deleted topic that are needed to describe the change, and to
+//! recreate the topic.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +27,8 @@ pub struct Definition {
     /// their replica count.
     pub assignment: Option<String>,
     pub configs: Vec<(String, String)>,
-    /// The other keys of the topic. Their values may be secrets.
+    /// The names of the topic's configs that kraftd does not know. Their values may be secrets, so
+    /// they are not kept.
     pub unknown_keys: Vec<String>,
     /// The brokers with a replica of the topic.
     pub brokers: BTreeSet<i32>,

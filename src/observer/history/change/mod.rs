@@ -93,9 +93,10 @@ pub struct PartitionChange {
     pub fields: Vec<PartitionField>,
     /// The new leader may lack acknowledged messages.
     pub is_unclean: bool,
-    /// The new leader has messages that Kafka's choice lacked. Only the log shows that.
+    /// Set if the new leader has messages that the replica which Kafka would elect lacked. Only a
+    /// record in the log shows that, not a comparison of two images.
     pub rescue: Option<Box<Rescue>>,
-    /// How the comparison before a doubtful election has ended.
+    /// The result of comparing the replicas' logs before an election after an unclean shutdown.
     pub comparison: Option<Box<Comparison>>,
 }
 
@@ -105,7 +106,8 @@ impl PartitionChange {
         self.comparison.as_ref()?.doubt()
     }
 
-    /// Whether the change is an unclean election, and no rescue.
+    /// Whether the change is an unclean election, other than one in which kraftd chose a more
+    /// complete replica than Kafka would.
     pub const fn is_plainly_unclean(&self) -> bool {
         self.is_unclean && self.rescue.is_none()
     }
@@ -222,7 +224,7 @@ impl Change {
             .is_some_and(PartitionChange::is_plainly_unclean)
     }
 
-    /// Whether it stands for records that may have changed anything.
+    /// Whether the change stands for missing or skipped records, which may have changed anything.
     pub const fn is_unknown(&self) -> bool {
         matches!(self, Self::Unknown(_) | Self::Gap(..))
     }

@@ -35,7 +35,7 @@ impl Change {
         let is_full = style == Style::Full;
         let join = |clauses: Vec<String>| clauses.join(if is_full { "; " } else { ", " });
 
-        // These words continue the kind of the entry.
+        // The predicate follows the entry's kind, as in "broker registered".
         let predicate = match self {
             Self::Broker(_, states) => match states.both() {
                 Some((a, b)) => return join(changed_broker(a, b, is_full)),
@@ -123,7 +123,8 @@ fn short_value(key: &str, value: &str) -> String {
     }
 }
 
-/// What has changed in a value that is too long for a line. Its two beginnings are often equal.
+/// Describes the difference between two config values that are too long for a line. Showing only
+/// their beginnings would often show the same text twice.
 fn long_value(old: &str, new: &str) -> Option<String> {
     if !is_shortened(old) && !is_shortened(new) {
         return None;

@@ -1,5 +1,5 @@
-//! The commands that give a principal more access. Someone may have revoked it for a good reason,
-//! so they are comments.
+//! Finds the undo commands that give a principal more access. Someone may have revoked it for a
+//! good reason, so the script has them commented out.
 
 use kraftd_core::controller::security::authorize::ALLOW;
 use kraftd_core::image::{ConfigResource, Image};

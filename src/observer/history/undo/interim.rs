@@ -1,6 +1,6 @@
-//! A command that is only a comment leaves a mistaken short retention in force, and brokers keep
-//! deleting messages. So an active command first sets a longer value, if one is known to have
-//! applied before.
+//! Interim steps, which raise a retention that was shortened by mistake. If the command that undoes
+//! such a change is commented out, the brokers keep deleting messages. So an active command first
+//! sets a longer value, if one is known to have applied before.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
 //! The commands that remove the last ACL of a resource, or add its first one. With
-//! `allow.everyone.if.no.acl.found=true`, which Kafka hides, they change the access of all users.
+//! `allow.everyone.if.no.acl.found=true`, which DescribeConfigs does not show, they change the
+//! access of all users.
 
 use std::collections::{HashMap, HashSet};
 

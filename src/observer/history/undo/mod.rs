@@ -34,7 +34,7 @@ pub const PREFACE: &str = "Run this with sh. Set BOOTSTRAP to HOST:PORT of a bro
 /// An action, or why there is none.
 type Undo = Result<Action, &'static str>;
 
-/// Whether [`steps`] has something to say about a change.
+/// Whether the undo script has a command or a note for this change.
 pub fn is_relevant(change: &Change) -> bool {
     match change {
         Change::Config(config) => config.kind != ConfigKind::WithTopic,
@@ -69,9 +69,9 @@ pub fn steps<'e>(
     let grown = |event: &'e Event| Some(&event.change.partition()?.topic);
     events.dedup_by(|a, b| grown(a).is_some() && grown(a) == grown(b));
 
-    // Only a note remains of a topic that was created and deleted within the events, so an earlier
-    // topic of its name can return.
-    let passing = net::Passing::of(if topic.is_some() { &[] } else { &events });
+    // A topic that was both created and deleted within the events gets only a note, so that the
+    // script can recreate an earlier topic with the same name.
+    let passing = net::TransientTopics::of(if topic.is_some() { &[] } else { &events });
     let is_deletion =
         |change: &Change| matches!(change, Change::Topic(_, states) if states.before.is_some());
     events.retain(|event| !passing.has(&event.change) || is_deletion(&event.change));

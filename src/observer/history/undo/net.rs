@@ -1,5 +1,5 @@
-//! Leaves out the values on the way: a retention of one second deletes messages, however soon the
-//! next command raises it again.
+//! Reduces the undo script to its net effect, without intermediate values: a retention of one
+//! second deletes messages, however soon the next command raises it again.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -46,9 +46,9 @@ fn topic_id(change: &Change) -> Option<Uuid> {
 }
 
 /// The ids of the topics that were both created and deleted within the events.
-pub(super) struct Passing(HashSet<Uuid>);
+pub(super) struct TransientTopics(HashSet<Uuid>);
 
-impl Passing {
+impl TransientTopics {
     pub(super) fn of(events: &[&Event]) -> Self {
         let mut seen = HashSet::new();
         let mut passing = HashSet::new();

@@ -25,9 +25,10 @@ enum Turn {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Layering {
-    /// A value arrives before the one that it hides changes.
+    /// The step sets a value. An override is set before the default that it overrides changes.
     Sets(Level),
-    /// A value goes after the one below it has changed.
+    /// The step removes a value. An override is removed after the default that then applies has
+    /// changed.
     Removes(Reverse<Level>),
 }
 
@@ -51,7 +52,8 @@ pub(super) fn sort(now: &Image, steps: &mut [Step<'_>]) {
     });
 
     steps.sort_by_cached_key(|step| match turn(now, step) {
-        // The topic would get the default policy that is about to go.
+        // Without its override, the topic would inherit a default policy that a later step
+        // replaces.
         Turn::EarlyPolicy(TOPIC_REMOVAL) if has_late_default => Turn::LatePolicy(TOPIC_REMOVAL),
         other => other,
     });

@@ -85,8 +85,8 @@ fn write_attribute(out: &mut Text, metric: &Metric<'_>, attribute: &str, value: 
             out.metric(&of_example, metric.help)
                 .by("state", [(role, 1)]);
 
-            // Koperator's probes take the first name with this beginning, or all whose second word
-            // is 1.
+            // Koperator's probes read the role from the first metric name with this prefix, or from
+            // all such lines whose second word is 1.
             let with_role = format!("{of_example}_{}", role.replace('-', "_"));
             out.metric(&with_role, "Always 1; the name contains the quorum role")
                 .set(1);

@@ -1,4 +1,5 @@
-//! A metric without its facts is absent. A 0 would silence the alert on that metric.
+//! Leaves out the metrics whose value this node does not know. Reporting 0 would silence the alerts
+//! on them.
 
 use std::fmt::Display;
 

@@ -17,7 +17,7 @@ use crate::observer::http::response::Error;
 use crate::observer::source::past::Start;
 
 const FEED_ENTRIES: usize = 14;
-/// The overview shows more lines of one batch as one entry.
+/// If one batch has more lines than this, the overview shows them as one entry.
 const BATCH_LINES_MAX: usize = 5;
 
 fn change(page: &Page<'_>, line: &Line) -> Markup {
@@ -45,8 +45,8 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
     let mut lines = page.reader.lines();
     lines.retain(|line| is_shown(line) && line.is_within(filter));
 
-    // The node's lines count each change. Where the filter or the shown offset cuts through one,
-    // the single events must do.
+    // The node's stored lines count every change. Where the filter or the shown offset selects only
+    // a part of a line, new lines are built from the single events instead.
     let is_in_line = |event: &&Event| {
         let later = lines.partition_point(|line| line.first_offset <= event.offset);
         let candidate = lines[..later].last();
@@ -102,7 +102,8 @@ pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Markup {
     }
 }
 
-/// Whether newer events have displaced some that the log has before `start`.
+/// Whether the log has changes before `start` whose events the node has dropped to make room for
+/// newer ones.
 fn is_displaced(page: &Page<'_>, start: Start) -> bool {
     !page.reader.live.recent().has_whole_log() && start.offset > page.facts.status.log_start
 }

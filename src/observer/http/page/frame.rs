@@ -9,7 +9,8 @@ use super::words::{prose, state};
 use super::{timeline, undo, verdict};
 use crate::observer::http::can_stop;
 
-/// The server sends an event every 2 s, so an older page means that something is wrong.
+/// How long a page counts as current. The server sends an event every 2 s, so an older page means
+/// that something is wrong.
 const LIVE_MS: u64 = 6_000;
 const VIEWS: [&str; 10] = [
     "Changes", "Quorum", "Brokers", "Topics", "Configs", "Features", "Quotas", "ACLs", "Users",

@@ -21,7 +21,7 @@ const HEIGHT_MIN: usize = 8;
 const OVERVIEW_BANDS_MAX: usize = 6;
 const BROKER_LIST_BANDS_MAX: usize = 200;
 
-/// An area of steps, with a value for each column.
+/// Renders a step chart as a filled SVG area, with one value for each column.
 fn area(values: &[usize]) -> Markup {
     let peak = values.iter().copied().max().unwrap_or(0);
     let mut x = 0;
@@ -38,7 +38,8 @@ fn area(values: &[usize]) -> Markup {
             let height = (run[0] * HEIGHT / peak).max(HEIGHT_MIN);
             path.push(format!("V{}H{x}", HEIGHT - height));
         }
-        // Trouble that goes on has no visible edge.
+        // If the area reaches the last column, its right edge is drawn outside the graph, because
+        // the problem has not ended.
         path.push(format!("h{}V{HEIGHT}", usize::from(x == COLUMNS)));
     }
 
@@ -127,7 +128,8 @@ fn words(peaks: Peaks) -> String {
     list(clauses)
 }
 
-/// A link for each run of equal columns, to its worst state. The keyboard has the slider instead.
+/// Renders a link over each run of equal columns, which opens the worst state of that time.
+/// Keyboard users have the slider instead.
 fn links(page: &Page<'_>, columns: &[Peaks]) -> Markup {
     let runs = columns.chunk_by(|a, b| a.levels() == b.levels());
     let runs = runs.scan(0, |x, run| {

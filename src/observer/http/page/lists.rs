@@ -126,8 +126,9 @@ pub(super) fn features(page: &Page<'_>, size: Size) -> Markup {
     })
 }
 
-/// Whether `metadata.version` can be upgraded.
-pub(super) fn upgrade(page: &Page<'_>) -> Markup {
+/// Renders the findings about an upgrade of `metadata.version`, or a line that there is none.
+/// Nothing for an earlier state.
+pub(super) fn upgrade_findings(page: &Page<'_>) -> Markup {
     let Some(diagnosis) = &page.verdict else {
         return Markup::default();
     };

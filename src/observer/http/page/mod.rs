@@ -202,7 +202,10 @@ fn view(page: &Page<'_>) -> Result<Markup, Error> {
         "partitions" => html! { (topics::conditions(page)) (partitions::in_condition(page)?) },
         "topic" => topics::one(page)?,
         "configs" => lists::configs(page, Size::Full),
-        "features" => html! { (lists::upgrade(page)) (lists::features(page, Size::Fixed)) },
+        "features" => html! {
+            (lists::upgrade_findings(page))
+            (lists::features(page, Size::Fixed))
+        },
         "quotas" => lists::quotas(page, Size::Full),
         "acls" => acls::list(page, Size::Full),
         "users" => lists::users(page, Size::Full),

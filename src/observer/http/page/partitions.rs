@@ -129,7 +129,8 @@ pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
     table(page, note, found.take(limit), total)
 }
 
-/// A table of partitions that has at least `rows_min` rows in all; see [`Table::rows_min`].
+/// Renders a table of partitions. `rows_min` is the total number of rows if `found` ends after the
+/// visible ones, and otherwise 0.
 pub(super) fn table<'a>(
     page: &Page<'_>,
     note: &str,

@@ -11,9 +11,9 @@ use super::request::Page;
 use super::table::{Size, Table};
 use super::words::{prose, state};
 
-/// The states at all voters. `None` unless some voter has reported its protections, which only
-/// kraftd does.
-fn table_of(page: &Page<'_>) -> Option<ProtectionTable> {
+/// The state of each protection at each voter. `None` for an earlier state, and unless some voter
+/// has reported its protections, which only kraftd does.
+fn protection_table(page: &Page<'_>) -> Option<ProtectionTable> {
     let quorum = &page.cluster.quorum;
     let is_known = !page.is_past() && !quorum.protections.is_empty() && !quorum.voters.is_empty();
     is_known.then(|| ProtectionTable::from_quorum(quorum))
@@ -43,9 +43,9 @@ fn overall_state(table: &ProtectionTable, protection: Protection) -> Force {
     }
 }
 
-/// The line of the overview.
+/// Renders the overview's line that lists which protections are on, off or unknown.
 pub(super) fn summary(page: &Page<'_>) -> Option<Markup> {
-    let table = table_of(page)?;
+    let table = protection_table(page)?;
     let mut groups = Vec::new();
     for force in [Force::On, Force::Off, Force::Unknown] {
         let has_state = |protection: &Protection| overall_state(&table, *protection) == force;
@@ -63,7 +63,7 @@ pub(super) fn summary(page: &Page<'_>) -> Option<Markup> {
 }
 
 pub(super) fn section(page: &Page<'_>) -> Markup {
-    let Some(table) = table_of(page) else {
+    let Some(table) = protection_table(page) else {
         return Markup::default();
     };
 
@@ -83,7 +83,8 @@ pub(super) fn section(page: &Page<'_>) -> Markup {
     html! { div #protections { (rows) } }
 }
 
-/// Each state that a protection has, with its voters unless all have it.
+/// Renders each state that the protection has at some voter. The voters are named unless all have
+/// the same state.
 fn states(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Markup {
     let groups = Force::ALL.map(|force| (force, voters_with(table, protection, force)));
 

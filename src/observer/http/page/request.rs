@@ -1,4 +1,4 @@
-//! One request for the page, with the links that keep its moment.
+//! The data for one request of the status page, and links to other views at the same point in time.
 
 use std::sync::Arc;
 
@@ -78,7 +78,8 @@ impl Page<'_> {
         !self.is_past() && (is_leaderless || problems.any(|found| checks.contains(&found.check)))
     }
 
-    /// The colour of what works, as far as the metadata shows. Stale data is never green.
+    /// The severity for something that the metadata shows as healthy. It is `Unknown` if the
+    /// metadata may be stale, so that stale data is never green.
     pub(super) fn fine(&self) -> Severity {
         if self.is_stale() {
             Severity::Unknown
@@ -92,7 +93,8 @@ impl Page<'_> {
         self.term.is_empty() || text.to_lowercase().contains(&self.term)
     }
 
-    /// [`Self::has_term`] for the words of a row, which only a search needs.
+    /// Whether a row matches the search. `row` builds its text, and is called only if there is a
+    /// search term.
     pub(super) fn finds(&self, row: impl FnOnce() -> String) -> bool {
         self.term.is_empty() || self.has_term(&row())
     }

@@ -28,8 +28,8 @@ const TICK_SECONDS: [i64; 14] = [
 const TICKS_MAX: i64 = 8;
 /// The least time that shows before and after an incident.
 const MARGIN_MS: i64 = 5_000;
-/// The age from which the last record counts as old. A leader writes more often, unless its config
-/// turns that off.
+/// The age from which the last record counts as old. An idle leader writes no-op records more
+/// often, unless its config turns them off.
 const IDLE_MS: u64 = 10_000;
 
 /// The parameter `period`.

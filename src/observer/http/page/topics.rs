@@ -35,7 +35,8 @@ const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd ca
     actual value, which is in the brokers' server.properties: set min.insync.replicas as a \
     cluster-wide dynamic config.";
 
-/// The four counts, each a link to its partitions.
+/// Renders the number of partitions in each condition, such as offline, as a link to those
+/// partitions.
 pub(super) fn conditions(page: &Page<'_>) -> Markup {
     // The brokers report the effective value for each topic.
     let brokers = page.cluster.source.broker_view();
@@ -149,7 +150,8 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
             let name = topic.name();
             let plain = plain_rank(topic);
             let key = |rank| (Reverse(rank), sort.is_none() && is_internal(name), name);
-            // Most topics come too late even in the worst condition, which saves their lookup.
+            // Most topics would sort after the last kept one even in the worst condition, so their
+            // condition need not be looked up.
             if first.len() == limit && first.peek() < Some(&key(plain.unwrap_or(weight_max))) {
                 return;
             }

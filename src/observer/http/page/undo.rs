@@ -15,7 +15,8 @@ use crate::observer::history::undo::{self, Step};
 use crate::observer::http::query::Query;
 use crate::observer::http::response::Error;
 
-/// The order of the steps matters, so the page shows all of them or none.
+/// The maximum number of changes that the page undoes. The order of the steps matters, so it shows
+/// all of them or none.
 const CHANGES_MAX: usize = 200;
 /// The kinds of lines that [`undo::is_relevant`] accepts.
 const KINDS: [&str; 7] = [
@@ -24,7 +25,8 @@ const KINDS: [&str; 7] = [
 const SCRIPT: &str = "`kraftd history --undo` prints the commands as a script, and reads the whole \
                       log.";
 
-/// The commands start from the present, so the address has no earlier moment.
+/// The query for the undo view of the changes from `offset` on. The commands start from the
+/// present, so it has no parameter `at`.
 fn since(offset: Offset) -> Query {
     Query::default().with("view", "undo").with("since", offset)
 }
@@ -34,7 +36,8 @@ pub(super) fn link_after(offset: Offset) -> String {
     since(offset.next()).link()
 }
 
-/// With a `topic`, the changes come from the log if the node no longer keeps them.
+/// Renders a link to the undo view of the changes from `first` to `last`. With a `topic`, that view
+/// reads them from the log if the node no longer keeps them.
 fn link(first: Offset, last: Offset, topic: Option<&str>) -> Markup {
     let query = since(first).with("until", last);
     let query = query.with("topic", topic.unwrap_or_default());
@@ -45,7 +48,8 @@ pub(super) fn link_of_event(event: &Event) -> Markup {
     link(event.offset, event.offset, event.change.topic())
 }
 
-/// Nothing for a line that no request can take back, such as a fencing.
+/// Renders the link to the undo view of a line. Nothing for a line that no request can take back,
+/// such as a fencing.
 pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Markup {
     if !KINDS.contains(&line.kind) {
         return Markup::default();

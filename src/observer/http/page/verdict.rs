@@ -67,7 +67,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
     }
 }
 
-/// What the verdict is about. The reasons for its gaps are folded.
+/// Renders which areas were checked. The list of what could not be checked is collapsed.
 fn coverage(verdict: &Verdict) -> Markup {
     html! {
         @if let Some(line) = verdict.checked_line() {
@@ -86,7 +86,7 @@ fn is_prominent(finding: &Finding) -> bool {
     finding.check == Check::ProtectionOff
 }
 
-/// The age of the time that ends the text.
+/// Renders how long ago the problem began, if the finding's text ends with that time.
 fn age(page: &Page<'_>, finding: &Finding) -> Markup {
     let since = finding.time_at_end_of_text();
     html! { @if let Some(time) = since { span.dim { (ago(time, page.now)) } } }
@@ -269,8 +269,8 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
         return Markup::default();
     };
 
-    // A yes needs evidence from after the question, which takes seconds. An objection is newer than
-    // that evidence.
+    // A yes needs proof from after the request that the other nodes are alive, which takes seconds.
+    // `own` is newer than that proof, so any other reply of it wins.
     let proven = page.stop_answer.as_ref();
     let answer = match proven {
         Some(proven) if own.reply == Reply::Yes => proven,

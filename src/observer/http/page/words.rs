@@ -19,7 +19,7 @@ const MINUTE_MS: u64 = 60_000;
 
 /// White space that a browser would merge, or show like a single space.
 static ODD_SPACES: LazyLock<Regex> = LazyLock::new(|| pattern(r"\s{2,}|[^\S ]"));
-/// The same in a value, where a space at either end counts too.
+/// The white space of [`ODD_SPACES`], and also a space at either end of a value.
 static ODD_SPACES_OF_VALUE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\s{2,}|[^\S ]|^ | $"));
 
 fn pattern(text: &str) -> Regex {
@@ -37,7 +37,8 @@ pub(super) fn text(value: impl ToString) -> Markup {
     }
 }
 
-/// Two principals can differ only in their spaces.
+/// Highlights the white space that `odd_spaces` matches, because two principals can differ only in
+/// their spaces.
 fn mark_spaces(text: &str, odd_spaces: &Regex) -> Markup {
     let mut end = 0;
     html! {

@@ -25,8 +25,8 @@ const RESERVED_SUFFIXES: [&str; 4] = ["_total", "_created", "_bucket", "_info"];
 pub(super) enum Naming {
     Version0,
     Version1,
-    /// The names of both versions, if the jar is missing or unknown. A further name silences no
-    /// alert.
+    /// The names of both versions, if the jar is missing or unknown. An extra name does no harm,
+    /// but a missing one would silence an alert.
     Both,
 }
 
