@@ -109,7 +109,7 @@ impl Client {
                 )
             });
 
-            // The token of an earlier step serves until it expires.
+            // If the renewal fails, a token from an earlier call is still usable until it expires.
             if let Err(error) = renewed
                 && is_past(tokens.expires_at())
             {
@@ -168,8 +168,9 @@ fn load_outgoing(config: &ClientConfig, findings: &mut Vec<Finding>) -> Outgoing
     outgoing
 }
 
-/// Returns the first login of this process with the same SASL configs, if it gets its tokens from
-/// an identity provider. A command loads a client for each step, and providers limit tokens.
+/// Returns the first login of this process with the same SASL configs, if `login` gets its tokens
+/// from an identity provider; else `login` itself. A command loads a new client for each step, and
+/// providers limit how many tokens they issue.
 fn shared_login(scope: &Scope, login: Arc<ClientLogin>) -> Arc<ClientLogin> {
     type SaslConfigs = Vec<Option<String>>;
     static LOGINS: Mutex<BTreeMap<SaslConfigs, Arc<ClientLogin>>> = Mutex::new(BTreeMap::new());

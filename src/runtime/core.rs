@@ -220,8 +220,9 @@ impl Core {
         }
     }
 
-    /// Ordinary requests and timers can each take some milliseconds, so the urgent messages come
-    /// before both. No timer then finds a broker or a voter silent while its message waits here.
+    /// Handles one group of ordinary requests and then the timers. Both can take some milliseconds,
+    /// so the urgent messages are handled before each. No timer then finds a broker or a voter
+    /// silent while its message waits in the inbox.
     fn take_turn(&mut self, inbox: &mut Inbox<'_>) {
         self.handle_urgent(inbox);
         self.handle_group(inbox, Lane::Ordinary);
@@ -243,7 +244,7 @@ impl Core {
         self.report();
         self.disk.join();
 
-        // No response follows, so their connections close.
+        // The pending requests will get no response. Dropping them closes their connections.
         self.pending.clear();
         if let Some(led_until) = self.led_until
             && kubernetes::is_pod()

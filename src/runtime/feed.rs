@@ -26,7 +26,7 @@ pub(super) struct Reader {
     log: LogFollower,
     /// The events that [`Self::read_ahead`] has read, and that the sink has not received yet.
     pending: Vec<Event>,
-    /// The log at the start was committed below this offset.
+    /// The offset below which the log was known to be committed when the node started.
     backlog_end: Offset,
     live: Arc<Live>,
 }
@@ -174,7 +174,8 @@ impl Reader {
         true
     }
 
-    /// Continues with the oldest snapshot that the log follows.
+    /// Continues the feed from a snapshot, because the log now starts at `log_start` and no longer
+    /// has the next records.
     fn jump(&mut self, log_start: Offset, events: &mut Vec<Event>) -> anyhow::Result<()> {
         let dir = self.live.dir();
         let id = snapshot_for(dir, log_start)?;

@@ -23,8 +23,8 @@ pub(super) enum Lane {
 impl Lane {
     pub(super) const fn of_request(request: &Request) -> Self {
         match request {
-            // The fetches of brokers too: like heartbeats, they must stay in order with the end of
-            // their connection, or a broker that has crashed would seem to run.
+            // Raft requests include the fetches of brokers. Like heartbeats, these must stay in
+            // order with the end of their connection, or a crashed broker would seem to run.
             Request::Raft { .. }
             | Request::Controller {
                 request: controller::Request::BrokerHeartbeat(_),
@@ -61,22 +61,22 @@ impl<'a> Inbox<'a> {
     pub(super) fn wait(&mut self, timeout: Duration) -> Result<(), RecvTimeoutError> {
         if self.lanes.iter().all(VecDeque::is_empty) {
             let message = self.channel.recv_timeout(timeout)?;
-            self.sort(message);
+            self.enqueue(message);
         }
         Ok(())
     }
 
     /// Takes the oldest message of this lane that has arrived so far.
     pub(super) fn take(&mut self, lane: Lane) -> Option<Message> {
-        // The permits of the requests limit how many the other lane can get meanwhile.
+        // The other lane cannot grow without limit meanwhile: each request holds a permit.
         while self.lanes[lane as usize].is_empty() {
             let message = self.channel.try_recv().ok()?;
-            self.sort(message);
+            self.enqueue(message);
         }
         self.lanes[lane as usize].pop_front()
     }
 
-    fn sort(&mut self, message: Message) {
+    fn enqueue(&mut self, message: Message) {
         self.lanes[Lane::of(&message) as usize].push_back(message);
     }
 }

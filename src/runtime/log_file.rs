@@ -56,8 +56,8 @@ impl LogFile {
         let metadata = file.metadata()?;
         let mut length = metadata.len();
 
-        // Bytes that are not ours also reveal a writer that `/proc` hides: one of another user or
-        // container. At our start, only a file beyond our limit proves such bytes.
+        // If the file has grown since our last write, another process writes to it, even if `/proc`
+        // hides that process. Before our first write, only a size above our limit shows that.
         if length > self.known_length.unwrap_or(FILE_BYTES_MAX) {
             self.other_writer_seen_at = Some(Instant::now());
         }
@@ -125,8 +125,8 @@ fn is_written_by_other_process(path: &Path, file: &Metadata) -> bool {
     });
     let mut descriptors = processes.flat_map(|process| entries(process.path().join("fd")));
 
-    // The name comes first, so that no call waits for the hung disk of an unrelated file. The
-    // permissions of a descriptor's link show how the file was opened.
+    // The file name is compared first, so that no call waits for the hung disk of an unrelated
+    // file. The permissions of a descriptor's link show how the file was opened.
     descriptors.any(|descriptor| {
         let link = descriptor.path();
         let is_same = |other: Metadata| (other.dev(), other.ino()) == (file.dev(), file.ino());

@@ -19,8 +19,9 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// The directory for the token of HTTP; see [`super::monitor::Monitor::start`]. `None` if every
-    /// client can learn through Kafka's protocol what this controller's page shows.
+    /// The directory for the token that protects the status page and the API; see
+    /// [`super::monitor::Monitor::start`]. `None` if no token is needed, because any client can
+    /// read the same data through Kafka's protocol.
     pub(super) fn token_dir<'a>(&self, config: &'a Config) -> Option<&'a Path> {
         let is_restricted = config.authorizer.is_some()
             || self.own.security.asks_for_credentials()

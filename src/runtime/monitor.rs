@@ -82,7 +82,7 @@ impl Monitor {
                 "The status page and the API require the token in {}",
                 path.display()
             ),
-            // The node's work does not depend on its page.
+            // The node works without its status page, so this is only a warning.
             Err(error) => tracing::warn!(
                 "Cannot store the token for the status page in {}, so only a password opens the \
                  page: {error}",
@@ -133,7 +133,8 @@ impl Monitor {
         Ok(running)
     }
 
-    /// The part of [`Self::attach`] that needs no connection to the quorum.
+    /// Starts the systemd notifications and the catch-up reports, and lets HTTP serve `live`.
+    /// Unlike [`Self::attach`], this opens no connection to the quorum.
     pub(super) fn serve(
         &self,
         live: &Arc<Live>,

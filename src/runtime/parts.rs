@@ -158,8 +158,9 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
     endpoints
 }
 
-/// Gives an endpoint the host from the voters record if the config names none, and the recorded one
-/// is better than this machine's own name.
+/// For each listener without a configured host, advertises the host from the voters record instead
+/// of this machine's canonical name, if it still means this machine and ranks higher: a qualified
+/// name before an IP address, a short name and loopback.
 fn keep_recorded_hosts(
     config: &Config,
     opened: &OpenedDirectories,
@@ -296,8 +297,8 @@ fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registra
     register_controller::local_registration(settings, random_id(), listeners)
 }
 
-/// Whether a controller runs on the directory of a static quorum without knowing its voters. No
-/// reason to refuse the start: the quorum may have become dynamic in the meantime.
+/// Whether this controller has the directory of a static quorum, but knows no voters. That causes
+/// only a warning, because the quorum may have become dynamic in the meantime.
 fn lacks_static_voters(config: &Config, opened: &OpenedDirectories, raft: &Raft) -> bool {
     // Up to 4.3, `format` leaves the same files for a node that joins a dynamic quorum.
     let is_kind_known =

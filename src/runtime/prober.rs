@@ -120,7 +120,7 @@ impl Prober {
             return;
         }
 
-        // A late response must not count as a new one.
+        // The response is dated from its request, so that a slow response does not look fresh.
         let at = Instant::now();
         match self.describe_quorum(id, &leader).await {
             Some(response) if response.error == RaftError::None => {
@@ -214,7 +214,7 @@ fn reported(view: &LocalStatus, own: &Status) -> Option<Reachability> {
         return Some(Reachability::Confirmed);
     };
 
-    // After a restart, the leader has also waited for the earlier process.
+    // The leader's `silent_ms` can include time before this process started, which does not count.
     let waited_ms = silent_ms.unsigned_abs().min(own.uptime_ms);
     (waited_ms > VOTER_UNREACHABLE_MS).then(|| {
         Reachability::Failed(format!(

@@ -32,7 +32,7 @@ use crate::observer::source::live::Live;
 /// The interval between two rounds, each of which publishes the protections.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of trials that run at the same time.
-const PARALLEL: usize = 16;
+const PARALLEL_TRIALS_MAX: usize = 16;
 /// The backoff after a failed trial. After this time, the metadata shows a broker that had crashed.
 const RETRY: Duration = Duration::from_secs(15);
 /// The usual interval between two full trials of a broker. It is long because a broker logs each
@@ -93,9 +93,9 @@ fn full_sample(
     full_trial_sample(image, offset, broker, user(&trier.client.settings), passed)
 }
 
-/// Stores `trial` as the broker's result. The terms that an earlier trial has passed still count,
-/// and so do the denials to the checks unless this trial has repeated their queries.
-fn keep(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
+/// Stores `trial` as the broker's result, and merges the earlier result into it: the credentials
+/// and ACLs that have passed, and `denied_to_checks` unless this trial has tested that again.
+fn store_result(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
     if let Some(mut earlier) = results.remove(&broker.id.0) {
         earlier.passed.extend(trial.passed);
         trial.passed = earlier.passed;
@@ -129,20 +129,21 @@ pub async fn try_file(
     let mut left_before = usize::MAX;
     let trier = trier(policy, &login, cluster_id);
 
-    // One trial reads a limited number of topics, so the trials repeat while they settle doubts.
+    // One trial reads a limited number of topics, so the trials repeat as long as they reduce the
+    // number of untested permissions.
     while let left @ 1.. = doubts.untested_access(&trials).count()
         && left < left_before
         && trials.values().all(|trial| trial.obstacle.is_none())
     {
         left_before = left;
-        for group in active.chunks(PARALLEL) {
+        for group in active.chunks(PARALLEL_TRIALS_MAX) {
             let running = JoinSet::from_iter(group.iter().map(|broker| {
                 let earlier = trials.get(&broker.id.0);
                 let sample = full_sample(&trier, image, offset, broker, earlier);
                 trial(&trier, broker, sample, earlier)
             }));
             for (broker, trial) in running.join_all().await {
-                keep(&mut trials, &broker, trial);
+                store_result(&mut trials, &broker, trial);
             }
         }
     }
@@ -179,8 +180,7 @@ struct Attempt {
     is_inconclusive: bool,
     /// The number of consecutive trials that the broker has refused.
     refusals: u32,
-    /// When a short trial is due, which checks only the doubts about permissions that this broker
-    /// can settle.
+    /// When a short trial is due. It tests only the permissions that the ACLs leave unclear.
     short_trial_at: Option<Instant>,
     /// The running trial is a short one.
     is_short: bool,
@@ -192,7 +192,7 @@ struct Trials {
     results: BTreeMap<i32, Trial>,
     doubts: AccessDoubts,
     running: JoinSet<(Arc<Broker>, Trial)>,
-    /// The last trials could not cover all doubts about permissions.
+    /// The last trials had no room for all permissions that need a test.
     has_backlog: bool,
 }
 
@@ -214,7 +214,7 @@ impl Trials {
     fn start(&mut self, trier: &Trier, image: &Image, offset: Offset) {
         let mut taken = BTreeSet::new();
         for broker in image.brokers().values() {
-            if self.running.len() == PARALLEL {
+            if self.running.len() == PARALLEL_TRIALS_MAX {
                 break;
             }
 
@@ -253,7 +253,7 @@ impl Trials {
         while self.has_backlog
             && let Ok(Some(Ok((broker, trial)))) = timeout_at(end, self.running.join_next()).await
         {
-            self.learn(&broker, trial);
+            self.record_result(&broker, trial);
             if self.running.is_empty() {
                 return;
             }
@@ -261,7 +261,7 @@ impl Trials {
 
         sleep_until(end).await;
         while let Some(Ok((broker, trial))) = self.running.try_join_next() {
-            self.learn(&broker, trial);
+            self.record_result(&broker, trial);
         }
     }
 
@@ -278,7 +278,7 @@ impl Trials {
 
     /// Records the result of a trial. A failure that a crash could explain counts only when it
     /// repeats.
-    fn learn(&mut self, broker: &Broker, mut trial: Trial) {
+    fn record_result(&mut self, broker: &Broker, mut trial: Trial) {
         let is_inconclusive =
             trial.may_be_passing() || trial.has_read == Some(false) && trial.obstacle.is_none();
         let last = self.attempts.get(&broker.id.0);
@@ -309,11 +309,12 @@ impl Trials {
         let last = self.attempts.insert(broker.id.0, attempt);
         if !trial.may_be_passing() || last.is_some_and(|last| last.is_inconclusive) {
             self.doubts.record_trial(&mut trial);
-            keep(&mut self.results, broker, trial);
+            store_result(&mut self.results, broker, trial);
         }
     }
 
-    /// Schedules a short trial of each broker that can settle a doubt, unless it has refused.
+    /// Schedules a short trial of each broker at which an unclear permission can be tested, unless
+    /// the broker's last trial has failed.
     fn schedule_short_trials(&mut self, image: &Image) {
         let mut wanted = BTreeSet::new();
         for example in self.doubts.untested_access(&self.results) {
@@ -324,7 +325,8 @@ impl Trials {
         }
 
         for (id, attempt) in &mut self.attempts {
-            // After a failure, `learn` relies on the whole backoff.
+            // A failed trial must wait for its whole backoff, because `record_result` trusts a
+            // failure that repeats.
             if let Some(last) = self.results.get(id)
                 && wanted.contains(id)
                 && last.obstacle.is_none()
@@ -346,7 +348,7 @@ impl Trials {
     }
 
     /// Makes each trial repeat within a minute, and sooner if it was refused only a few times.
-    fn hurry(&mut self) {
+    fn shorten_pauses(&mut self) {
         for attempt in self.attempts.values_mut() {
             let soon = match attempt.refusals {
                 // The broker needs a moment to apply the change.
@@ -420,7 +422,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             .update(image, user(login), &mut trials.results);
         is_outdated |= has_other_doubts || has_other_rights;
         if is_outdated {
-            trials.hurry();
+            trials.shorten_pauses();
             // The running trials began before the change.
             is_outdated = !trials.running.is_empty();
         }
@@ -452,7 +454,7 @@ mod tests {
 
     const ID: i32 = 11;
 
-    fn learn(trials: &mut Trials, is_short: bool, trial: Trial) {
+    fn record_result(trials: &mut Trials, is_short: bool, trial: Trial) {
         let broker = Broker {
             id: NodeId(ID),
             epoch: BrokerEpoch(5),
@@ -469,7 +471,7 @@ mod tests {
         if let Some(last) = trials.attempts.get_mut(&ID) {
             last.is_short = is_short;
         }
-        trials.learn(&broker, trial);
+        trials.record_result(&broker, trial);
     }
 
     fn with_port(is_open: bool) -> Trial {
@@ -486,22 +488,22 @@ mod tests {
             ..Trial::default()
         };
         let mut trials = Trials::default();
-        learn(&mut trials, false, denied());
-        trials.hurry();
+        record_result(&mut trials, false, denied());
+        trials.shorten_pauses();
         let schedule = |trials: &Trials| (trials.attempts[&ID].at, trials.attempts[&ID].pause);
         let before = schedule(&trials);
-        learn(&mut trials, true, denied());
+        record_result(&mut trials, true, denied());
         assert_eq!(schedule(&trials), before);
     }
 
     #[test]
     fn closed_port_after_a_short_success_counts_only_when_it_repeats() {
         let mut trials = Trials::default();
-        learn(&mut trials, false, with_port(false));
-        learn(&mut trials, true, with_port(true));
-        learn(&mut trials, false, with_port(false));
+        record_result(&mut trials, false, with_port(false));
+        record_result(&mut trials, true, with_port(true));
+        record_result(&mut trials, false, with_port(false));
         assert_eq!(trials.results[&ID].has_open_port, Some(true));
-        learn(&mut trials, false, with_port(false));
+        record_result(&mut trials, false, with_port(false));
         assert_eq!(trials.results[&ID].has_open_port, Some(false));
     }
 }

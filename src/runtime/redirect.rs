@@ -67,7 +67,7 @@ fn respond(raft: &Raft, cluster_id: &str, successor: NodeId, request: &Request) 
         _ => return None,
     };
 
-    // The epoch of this quorum must not reach a node of another.
+    // A node of another cluster must not learn the epoch of this quorum.
     if fetch.cluster_id.as_ref().is_some_and(|id| id != cluster_id) {
         return None;
     }

@@ -20,7 +20,7 @@ use crate::observer::http;
 
 /// How often files and dynamic configurations are compared with what is in use.
 const PERIOD: Duration = Duration::from_secs(5);
-/// The API server of Kubernetes gets its requests only in every sixth period.
+/// Config providers that query the Kubernetes API server are read only once in this many periods.
 const REMOTE_PERIODS: u32 = 6;
 
 /// The security settings of a config, and the metadata that authentication uses.
@@ -136,7 +136,7 @@ struct Watched {
 /// The config values that come from config providers, and the state of their reload.
 struct Values {
     provided: Provided,
-    /// Whether the last reload has failed. Such a failure is logged only once.
+    /// Whether the last reload has failed. Consecutive failures are logged only once.
     is_failing: bool,
     periods: u32,
 }

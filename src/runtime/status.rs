@@ -151,7 +151,8 @@ pub(super) fn report(live: &Live) -> NodeReport {
     }
 }
 
-/// Adds what the leader reported. The log of a static quorum does not have its voters.
+/// Adds the voters, their addresses and their progress from the leader's DescribeQuorum response to
+/// `status`. The log of a static quorum does not list its voters.
 fn add_described(
     status: &mut Status,
     (at, described): &(tokio::time::Instant, DescribeQuorumResponse),

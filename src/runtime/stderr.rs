@@ -25,8 +25,8 @@ const IMPORTANT_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
 /// Writes up to this size do not mix with those of other processes to the same pipe (`PIPE_BUF`).
 const ATOMIC_BYTES_MAX: usize = 4_096;
 
-/// The number of writes that take at least [`BURST`]. Otherwise each line of a flood would wake the
-/// writer.
+/// The writer makes at most this many writes in each [`BURST`]. Otherwise each line of a flood
+/// would wake it.
 const BURST_WRITES: usize = 4;
 const BURST: Duration = Duration::from_millis(20);
 

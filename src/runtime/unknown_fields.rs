@@ -39,7 +39,8 @@ pub(super) fn check_first_start(metadata_log_dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Errors end the search, because the opening of the directory reports them with their advice.
+/// Finds the first record with tagged fields that kraftd does not know. A read error ends the
+/// search with `None`, because opening the directory later reports that error with its advice.
 fn first_with_unknown_fields(partition: &Path) -> Option<ReplayedRecord> {
     const RECORDS_AT_ONCE: usize = 1_024;
 

@@ -14,8 +14,9 @@ use kraftd_shell::storage::StorageFault;
 const ACCEPT_LOST_LOG: &str = "KRAFTD_ACCEPT_LOST_LOG";
 const RESTORED: &str = "KRAFTD_RESTORED";
 /// The beginning of a value that names damage on the only voter.
-const DAMAGE: &str = "damage-";
-/// How far the operator's clock may be ahead. Until its time, the variable applies to each start.
+const DAMAGE_PREFIX: &str = "damage-";
+/// How far the time in `KRAFTD_RESTORED` may be in the future, as the operator's clock may be
+/// ahead. The limit is low because the variable applies to every start until that time.
 const AHEAD_MS_MAX: i64 = 300_000;
 
 fn variable(name: &str) -> Option<String> {
@@ -31,9 +32,9 @@ pub(super) fn apply(
     written: Timestamp,
     now: Now,
 ) -> anyhow::Result<()> {
-    if let Some(text) = variable(ACCEPT_LOST_LOG).filter(|text| !text.starts_with(DAMAGE)) {
+    if let Some(text) = variable(ACCEPT_LOST_LOG).filter(|text| !text.starts_with(DAMAGE_PREFIX)) {
         options.accepted_log = parse_position(&text);
-        // Only a node that runs can report the right value.
+        // An invalid value does not stop the start: only a running node can report the valid one.
         if options.accepted_log.is_none() {
             tracing::warn!(
                 "{ACCEPT_LOST_LOG}={} has no effect: use the value from the warning \"Recovery \
@@ -83,13 +84,14 @@ pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::
     }
 
     let sentence = fault.to_string();
-    // A refused start changes no segment, and a repair or a new record changes one.
+    // The value depends on the segments' modification time, so that it accepts only this damage. A
+    // refused start changes no segment, but a repair or a new record does.
     let files = dir.read_dir().into_iter().flatten().flatten();
     let segments = files.filter(|file| file.path().extension().is_some_and(|end| end == "log"));
     let times = segments.filter_map(|file| file.metadata().ok()?.modified().ok());
     let modified = times.max();
     let checksum = crc32c::crc32c(format!("{sentence} {modified:?}").as_bytes());
-    let value = format!("{DAMAGE}{checksum:08x}");
+    let value = format!("{DAMAGE_PREFIX}{checksum:08x}");
 
     match variable(ACCEPT_LOST_LOG) {
         Some(given) if given == value => Ok(()),

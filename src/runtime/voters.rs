@@ -43,7 +43,8 @@ struct Known {
 }
 
 impl Known {
-    /// Whether to query the voter again. An `interval` of zero means that a request waits.
+    /// Whether to query the voter again. `interval` is zero if an HTTP request waits for the
+    /// result.
     fn is_due(&self, status: &Status, interval: Duration) -> bool {
         let is_refusal = |step: &CallStep| matches!(step, CallStep::Tls | CallStep::Login);
         let wait = match &self.heard.view {

@@ -21,7 +21,8 @@ const DELAYED_MAX: usize = 4;
 
 type LogEnds = Result<Vec<Result<LogEnd, NoLogEnd>>, Reason>;
 
-/// What a job needs. A job can take long, so it keeps no image.
+/// The connections and broker addresses that one job needs. A job can take long, so this keeps no
+/// metadata image.
 pub(super) struct Runner {
     pool: Arc<Pool>,
     brokers: BTreeMap<i32, Target>,
@@ -77,8 +78,9 @@ impl Runner {
         (job, outcome)
     }
 
-    /// Queries the broker as the coordinator of the groups in `probes`. A former leader rightly
-    /// refuses, and the image of the job can be old.
+    /// Describes the groups in `probes` at `broker`, their coordinator, and returns the error code
+    /// of each. The result is `None` for a group whose partition has got another leader since the
+    /// job was planned, because `NOT_COORDINATOR` is then no fault.
     async fn groups(
         &self,
         broker: &Target,
@@ -100,8 +102,9 @@ impl Runner {
         Ok(results.collect())
     }
 
-    /// Queries the offsets that show open transactions. Each query leaves out the partitions that
-    /// the previous one has cleared.
+    /// Queries the offsets that show open transactions: the high watermarks, then the last stable
+    /// offsets of the partitions with records, then the log start offsets of those whose last
+    /// stable offset is below the high watermark.
     async fn transaction_offsets(
         &self,
         broker: &Target,
@@ -186,7 +189,8 @@ impl Runner {
         ends
     }
 
-    /// Queries all peers at the same time, which gives none an advantage.
+    /// Adds the log end offsets of the other replicas of `probes` to `ends`. All brokers are
+    /// queried at the same time, so that no log looks longer only because it was read later.
     async fn add_peers(&self, ends: &mut QueriedOffsets, probes: &[&PartitionProbe]) {
         let mut queries = JoinSet::new();
         for (id, broker) in &self.brokers {

@@ -53,8 +53,8 @@ impl Measurement {
         }
     }
 
-    /// Bundles the current state that the meter judges by. `offset` is that of the image in the
-    /// metadata log.
+    /// Builds the meter's input from the metadata and the current time. `offset` is that of the
+    /// image in the metadata log.
     pub fn present<'a>(
         &self,
         image: &'a Image,

@@ -207,7 +207,8 @@ impl Observer {
     }
 
     /// Retries until a controller responds, and returns the cluster id and the controllers. With a
-    /// `standby`, controllers that are closed to this observer do not end it.
+    /// `standby` and a known cluster id, it also keeps retrying if the controllers are
+    /// inaccessible, while HTTP shows the brokers' metadata.
     async fn await_controller(
         &mut self,
         home: &Home<'_>,
@@ -233,7 +234,8 @@ impl Observer {
                 Err(failed) => failed,
             };
 
-            // A stored copy shows the last state during an outage of the controllers.
+            // If the controllers only fail to respond and a local copy of the log exists, the
+            // observer shows that copy instead of falling back to the brokers.
             let is_closed = obstacle <= Obstacle::FetchDenied
                 && (obstacle != Obstacle::NoResponse || stored.is_none());
             if is_closed && attempts == 0 && standby.is_some() && self.needs_log() {
@@ -243,7 +245,8 @@ impl Observer {
                 standby.set_obstacle(&why);
             }
 
-            // Without an id, no broker has answered either, so the usual pauses and errors apply.
+            // An unknown cluster id means that no broker has responded either. The fallback then
+            // has nothing to show, so the usual backoff and errors apply.
             let uses_standby = standby.is_some() && is_closed && knows_id;
             match (obstacle, known) {
                 _ if uses_standby && attempts == 0 => tracing::info!("{why}; trying again"),

@@ -29,10 +29,10 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 /// The maximum size of the copied log, and of each snapshot.
 const BYTES_MAX: u64 = 16 << 30;
 /// How many epochs are tried for the snapshot at the start of the log.
-const EPOCHS_MAX: usize = 100;
+const TRIED_EPOCHS_MAX: usize = 100;
 /// The number of rounds of a search for the leader. The last one begins after Java controllers have
 /// had time for an election.
-const ROUNDS: usize = 3;
+const SEARCH_ROUNDS: usize = 3;
 const ROUND_TIME: Duration = Duration::from_millis(1_500);
 /// The replica key in the requests for a copy. The leader does not list such a reader as an
 /// observer.
@@ -163,7 +163,7 @@ impl Leader {
     ) -> Result<OffsetAndEpoch, Failure> {
         let mut records = self.fetch(offset.next(), self.epoch, 1).await?.records;
         let last = next_batch(&mut records)?.map_or(newest.epoch, |batch| batch.epoch());
-        for epoch in (0..=last.0).rev().take(EPOCHS_MAX).map(Epoch) {
+        for epoch in (0..=last.0).rev().take(TRIED_EPOCHS_MAX).map(Epoch) {
             let id = OffsetAndEpoch { offset, epoch };
             if self.copy_snapshot(dir, id).await? {
                 return Ok(id);
@@ -310,12 +310,13 @@ impl Leader {
     }
 }
 
-/// Begins a search anew if it takes long: a frozen leader never responds, and the other voters soon
-/// name its successor. On a slower link, the result is `None`.
+/// Runs `search`, and restarts it after each [`ROUND_TIME`]: a frozen leader never responds, and
+/// the other voters soon name its successor. Returns `None` if all rounds time out, as on a very
+/// slow link.
 pub(super) async fn in_short_rounds<T, F: Future<Output = Option<T>>>(
     search: impl Fn() -> F,
 ) -> Option<T> {
-    for _ in 0..ROUNDS {
+    for _ in 0..SEARCH_ROUNDS {
         if let Ok(found) = timeout(ROUND_TIME, search()).await {
             return found;
         }

@@ -37,16 +37,17 @@ const TICK: Duration = Duration::from_millis(250);
 /// The longest backoff. A broker logs each failed authentication, so the backoff after a failure
 /// doubles up to this limit.
 const PAUSE_MAX: Duration = Duration::from_secs(16);
-/// An HTTP client can ask for a full reading of the brokers. The next one then waits for this
-/// multiple of its duration.
+/// An HTTP client can ask for a full reading of the brokers' metadata. The next full reading waits
+/// for this multiple of the last one's duration, but at most for [`REST_MAX`].
 const REST_FACTOR: u32 = 4;
 const REST_MAX: Duration = Duration::from_secs(15);
 /// How long the log may lack a leader before the fallback begins. It is longer than an election.
 const LEADERLESS_MS: u64 = 5_000;
-/// A reading of the brokers that takes longer than this makes the last one outdated.
+/// If a reading of the brokers' metadata takes longer than this, the metadata that HTTP shows is
+/// marked as outdated.
 const READING_MS_MAX: u64 = 20_000;
 
-/// A fallback that waits until the log fails.
+/// The handle of the fallback thread, which is idle while the observer can follow the metadata log.
 pub(super) struct Standby {
     obstacle: Arc<ArcSwapOption<Failure>>,
     _dir: tempfile::TempDir,
@@ -61,8 +62,9 @@ impl Standby {
 }
 
 impl Observer {
-    /// Starts the thread that queries the brokers while the log fails. Returns `None` without
-    /// brokers or HTTP.
+    /// Starts the thread that shows the brokers' metadata over HTTP whenever the observer cannot
+    /// fetch or read the metadata log. Returns `None` without `--bootstrap-server` or HTTP, or
+    /// after a warning if the fallback cannot be set up.
     pub(super) async fn start_fallback(
         &self,
         log: &Arc<Live>,
@@ -141,7 +143,7 @@ struct Fallback {
 
 impl Fallback {
     async fn run(self) {
-        // The page of one view stays until the next view replaces it.
+        // HTTP keeps showing the last view of the brokers until a new view replaces it.
         let mut shown = None;
         loop {
             while self.why_needed().is_none() {
@@ -150,7 +152,7 @@ impl Fallback {
             }
 
             let log_returns = async {
-                while !self.does_log_work() {
+                while !self.is_log_usable() {
                     sleep(TICK).await;
                 }
             };
@@ -174,7 +176,7 @@ impl Fallback {
         }
     }
 
-    fn does_log_work(&self) -> bool {
+    fn is_log_usable(&self) -> bool {
         let status = self.log.status();
         let is_applied = |end| end <= self.log.published().end.next();
         let has_caught_up = status.high_watermark.is_some_and(is_applied);
@@ -201,8 +203,11 @@ impl Fallback {
         })
     }
 
-    /// Waits for a view that is better than the log's. While the quorum is down, the log's last
-    /// state is as good, and the node knows which voters are missing.
+    /// Queries the brokers until their metadata is worth showing, and returns it. If the observer
+    /// has never caught up or cannot read all records, any response will do. Otherwise a broker
+    /// must reach the quorum's leader and have all committed records: while the quorum is down, no
+    /// broker gets new metadata either, and only the observer's node knows which voters are
+    /// missing.
     async fn first_view(&self) -> ClientView {
         let mut cluster_id = self.log.status().cluster_id.clone();
         if cluster_id.is_empty() {
@@ -227,8 +232,9 @@ impl Fallback {
         }
     }
 
-    /// Shows the brokers' view over HTTP. Ends when the journal is full, or would get changes that
-    /// no one has made.
+    /// Shows the brokers' view over HTTP. Ends when the journal is full, or when the principal's
+    /// permissions change: topics or configs that become visible or hidden would look like changes
+    /// of the cluster.
     async fn serve(&self, shown: &mut Option<Shown>) -> anyhow::Result<()> {
         let mut view = self.first_view().await;
         view.has_other_sight = false;

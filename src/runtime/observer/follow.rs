@@ -39,9 +39,10 @@ struct State {
     error: Option<io::Error>,
 }
 
-/// Must be called before an observer of the quorum takes over `dir` from `--source`. That observer
-/// would replace records that were never committed, and neither take their lines back nor print the
-/// new ones.
+/// Deletes the `--follow` position that a run with `--source` has saved in `dir`. Fails if there is
+/// one and `--from` gives no new position: that run may have printed records that were never
+/// committed. An observer of the quorum would replace those records, and neither retract their
+/// lines nor print the new ones.
 pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Result<()> {
     let path = dir.join(POSITION_FILE);
     let shown = path.display();

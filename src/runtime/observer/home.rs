@@ -131,7 +131,8 @@ impl<'a> Home<'a> {
         Source::open(self.0).is_ok_and(|source| !source.has_records())
     }
 
-    /// Whether `--source` has written the log: it knows no controllers, and is no replica.
+    /// Whether a run with `--source` has written this log. Such a run stores neither the
+    /// controllers' addresses nor a `quorum-state` file.
     pub(super) fn is_of_source(&self) -> bool {
         let state = self.0.join(PARTITION_DIR).join(QUORUM_STATE_FILE);
         !self.is_deleted() && !state.exists() && self.controllers().is_empty()

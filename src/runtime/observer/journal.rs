@@ -23,7 +23,7 @@ const START: OffsetAndEpoch = OffsetAndEpoch {
 const BATCH_RECORDS: usize = 2_000;
 /// After this time without changes, an empty record shows that the state has lasted.
 const IDLE_MS: u64 = 5_000;
-const BYTES_MAX: u64 = 256 << 20;
+const JOURNAL_BYTES_MAX: u64 = 256 << 20;
 
 pub(super) struct Journal {
     dir: TempDir,
@@ -65,7 +65,7 @@ impl Journal {
     }
 
     pub(super) const fn is_full(&self) -> bool {
-        self.segment.bytes() > BYTES_MAX
+        self.segment.bytes() > JOURNAL_BYTES_MAX
     }
 
     pub(super) fn append(

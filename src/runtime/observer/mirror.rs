@@ -214,7 +214,8 @@ impl Mirror {
             self.quorum_state = Some(state);
         }
 
-        // An overlap shows whether both logs agree. Without one, only a snapshot does.
+        // If the source has a segment that overlaps the copy, comparing the records shows whether
+        // both logs agree. Otherwise only the source's oldest snapshot can show that.
         let overlap = segments.range(..self.end()).next_back();
         if self.tail.is_none()
             && let Some(&first) = overlap.or_else(|| segments.first())

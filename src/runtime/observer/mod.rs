@@ -144,8 +144,9 @@ impl Observer {
             .await
     }
 
-    /// Starts HTTP. It requires a token unless every process of the machine can read what this
-    /// observer reads. Without credentials the observer is `User:ANONYMOUS`, as they can be.
+    /// Starts the HTTP server. It requires a token if the observer may read more than other
+    /// processes on this machine, as with credentials or with `--source`. Without credentials the
+    /// observer is `User:ANONYMOUS`, which any process can be.
     fn start_monitor(&self) -> anyhow::Result<Monitor> {
         let brokers = self.brokers.as_ref().map(|entrance| &entrance.client);
         let config = &self.client.config;
@@ -331,7 +332,8 @@ impl Observer {
         })
     }
 
-    /// Starts `--rehearse` and `--follow`; the result ends with the printing.
+    /// Starts the threads of `--rehearse` and `--follow`. With `--follow`, returns a receiver that
+    /// completes when the printing has ended.
     fn start_readers(
         &self,
         live: &Arc<Live>,

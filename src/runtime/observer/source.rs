@@ -138,8 +138,9 @@ impl Publisher {
 }
 
 impl Observer {
-    /// Waits for the log, and returns it with the id of its cluster. In a pod every obstacle is
-    /// waited out: a sidecar that exits takes its node out of service.
+    /// Waits until `path` has a metadata log, and returns its location and cluster id. In a
+    /// Kubernetes pod, errors are retried too, because a sidecar that exits takes its node out of
+    /// service.
     async fn await_source(&self, path: &Path, monitor: &Monitor) -> anyhow::Result<Original> {
         let identify = || anyhow::Ok(Original::identify(path, self.cluster_id.as_deref())?);
         let mut reported = String::new();

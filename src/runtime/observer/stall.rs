@@ -12,7 +12,7 @@ use crate::runtime::clock::milliseconds;
 /// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
 const LIMIT: Duration = Duration::from_secs(10);
 /// The replay of a fetched log shows no progress, so it may take this multiple of the limit.
-const REPLAY_LIMITS: u64 = 6;
+const REPLAY_FACTOR: u64 = 6;
 
 /// Watches an observer until it has caught up.
 pub(super) struct Stall {
@@ -66,7 +66,7 @@ impl Stall {
             None
         };
         let may_replay = leader.is_some() && committed.is_some_and(|end| end <= status.log_end);
-        let limits = if may_replay { REPLAY_LIMITS } else { 1 };
+        let limits = if may_replay { REPLAY_FACTOR } else { 1 };
         if ms < self.limit_ms.saturating_mul(limits) {
             return None;
         }
