@@ -17,7 +17,8 @@ use super::report;
 use super::terminal::Text;
 use crate::observer::source::observation::{Doubt, Observation};
 
-/// How many lines after the first are shown without `--all`, besides those of assumptions.
+/// Without `--all`, the most notes that are printed below the answer. The lines about assumptions
+/// are always printed, and do not count.
 const LINES_SHOWN: usize = 20;
 
 pub(super) const JSON: &str = "\

@@ -62,7 +62,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
             return Ok(ExitCode::from(2));
         }
     };
-    check(source, file)?;
+    check_arguments(source, file)?;
 
     let remote = Remote::new(&args.fetch);
     let origin = remote.open(source.map(PathBuf::as_path), false);
@@ -99,7 +99,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Rejects invalid arguments before any work.
-fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
+fn check_arguments(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
     source.map(path::named).transpose().context("SOURCE")?;
 
     let is_stream = path::is_stream(file);
@@ -116,7 +116,8 @@ fn check(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Like [`write()`], but to stdout. No byte leaves before the whole backup is verified.
+/// Writes the backup to a temporary file, verifies it, and only then copies it to stdout. Returns
+/// the cluster id and the metadata in the backup.
 fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, Past)> {
     let dir = archive::temporary_dir()?;
     let file = dir.path().join("backup");
@@ -124,7 +125,8 @@ fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, P
 
     let copy = || -> io::Result<()> {
         let mut backup = File::open(file)?;
-        // A signal while the reader is slow leaves no secrets behind.
+        // Delete the temporary files now, because they contain secrets and a signal may end the
+        // process during a slow copy. The open file stays readable.
         drop((dir, origin));
         let mut out = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let metadata = out.metadata()?;

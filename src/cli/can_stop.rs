@@ -36,7 +36,7 @@ kraftd can-stop --json: the document of /api/v1/can-stop
   waves                  with --waves, the only key: lists of node ids
 ";
 
-/// `--wait` ends once all awaited followers have been stuck for so long.
+/// `--wait` gives up once all followers that it waits for have been stuck for this long.
 const STUCK_WAIT: Duration = Duration::from_secs(60);
 
 /// Arguments of `can-stop`.
@@ -101,8 +101,8 @@ fn unknown(is_final: bool, lines: Vec<String>) -> Answer {
     answer
 }
 
-/// Observes the cluster. A principal that cannot even learn the cluster id is a mistake in the
-/// command, unless brokers help.
+/// Observes the cluster. Fails if the principal may not even look up the cluster id, and no broker
+/// has supplied the metadata either.
 fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
     let seen = collector.observe()?;
     let source = &seen.cluster.source;
@@ -112,7 +112,9 @@ fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
     }
 }
 
-/// The answer if the observation allows no forecast.
+/// Returns the answer "Unknown" with its reasons if the metadata is missing or outdated, or if the
+/// principal may not read the leader's report. Returns `None` if the effect of the stop can be
+/// predicted.
 fn without_forecast(seen: &Observation) -> Option<Answer> {
     let facts = &seen.cluster;
     let source = &facts.source;
@@ -147,7 +149,8 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
     }
 }
 
-/// Adds the sick brokers and the progress that the leader does not report.
+/// Samples the brokers, and adds the sick brokers, log end offsets and disk space to the
+/// observation, as far as the answer depends on them.
 fn watch_brokers(
     collector: &mut Collector<'_>,
     seen: Observation,

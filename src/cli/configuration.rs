@@ -57,7 +57,7 @@ pub(super) fn restart_with_keytab(wanted: Vec<(&str, String)>) {
     }
     if let Ok(program) = std::env::current_exe() {
         let mut again = std::process::Command::new(program);
-        // The name decides how the arguments are read.
+        // Keep the program's name: under the name `java`, kraftd reads its arguments differently.
         let mut words = std::env::args_os();
         again.arg0(words.next().unwrap_or_default());
         again.args(words).envs(wanted);

@@ -79,7 +79,8 @@ fn read_variables(overrides: &[String]) -> anyhow::Result<Platform> {
     Ok(platform)
 }
 
-/// Formats new directories, unless the data may be in another place.
+/// Formats the log directories that are not formatted yet, unless `KRAFTD_FORMAT_OPTIONS` is
+/// `none`. Fails if an empty directory suggests that the node's volume is not mounted there.
 fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result<()> {
     let dir = &config.metadata_log_dir;
     presence::check_placement(dir, &config.log_dirs)?;
@@ -99,7 +100,7 @@ fn prepare(config: &Config, file: &Path, overrides: &[String]) -> anyhow::Result
             "{dir} is empty, and {FORMAT_OPTIONS}=none prevents formatting it: mount the node's \
              volume there. If the volume is lost, see \"Replace a voter\" in docs/guide/voters.md"
         ),
-        // Each image has another default.
+        // The default log directory differs between images, so the volume may be elsewhere.
         (_, true) if !is_configured => bail!(
             "KAFKA_LOG_DIRS is not set, and the default log directory {dir} is empty and would be \
              lost with the container: set KAFKA_LOG_DIRS to the volume's mount path, which is \

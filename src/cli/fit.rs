@@ -53,8 +53,8 @@ pub(super) fn wrap(line: &str, indent: usize, width: usize) -> String {
 /// end. A word or a command in backticks is never split.
 pub(super) fn break_line(line: &str, first_width: usize, later_width: usize) -> Vec<String> {
     let words = Vec::from_iter(words(line).into_iter().map(|text| {
-        // textwrap counts the penalty of a word that ends a line. A cell counts with its padding,
-        // so that all rows of a table break at the same column.
+        // textwrap adds a word's `penalty` to its width when the word ends a line. Setting it to a
+        // cell's padding makes all rows of a table break at the same column.
         let mut word = Word::from(text);
         word.penalty = without_gap(word.whitespace);
         word

@@ -18,7 +18,8 @@ use super::{container, network, observe, path, report};
 use crate::observer::http::Probe;
 use crate::runtime::clock::Clock;
 
-/// How long to examine a port without a health check. One that is silent for longer is skipped.
+/// After a failed health check, the time limit for finding out which protocol the port speaks. That
+/// step is skipped if the health check itself took longer than this.
 const EXAMINE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Arguments of `health`.
@@ -92,7 +93,7 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
     Err(FailureKind::Unreachable.with(message).into())
 }
 
-/// What to do about a failed probe of a port that fits the address.
+/// The advice for a failed health check, when the port is not known to be of the wrong kind.
 fn fix_for(error: &anyhow::Error) -> String {
     let http_error = error.downcast_ref::<HttpError>();
     let failure = http_error.and_then(HttpError::tls_failure);

@@ -81,7 +81,8 @@ const ALTERNATIVES: [(&[&str], &str); 16] = [
     ),
 ];
 
-/// The message for a command line with a known slip. `arguments` begin with the program's name.
+/// The hint for a common mistake in a command line, such as node ids without `--node`; `None` if
+/// there is no hint. `arguments` begin with the program's name.
 pub(super) fn for_arguments(arguments: &[OsString], all: &clap::Command) -> Option<String> {
     // A word that is not UTF-8 can only be a path.
     let words = arguments.iter().skip(1).map(|word| word.to_str());
@@ -122,7 +123,7 @@ pub(super) fn for_arguments(arguments: &[OsString], all: &clap::Command) -> Opti
                 OneLine(&ids)
             ))
         }
-        // The habit from kafka-metadata-quorum.sh.
+        // Users of kafka-metadata-quorum.sh are used to typing `describe`.
         "quorum" => loose_words.any(|word| word == "describe").then(|| {
             "`kraftd quorum` always describes the quorum: omit `describe` and its options"
                 .to_owned()

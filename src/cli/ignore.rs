@@ -9,11 +9,11 @@ pub(super) struct IgnoreArgs {
     /// Ignore matching findings unless they are Critical or Unknown. RULE is CHECK,
     /// CHECK:topic=PATTERN or CHECK:broker=ID, optionally with :until=DATE. Separate rules by
     /// commas, or repeat the option.
-    #[arg(long, value_name = "RULE", value_parser = checked)]
+    #[arg(long, value_name = "RULE", value_parser = parse_rules)]
     ignore: Vec<String>,
 }
 
-fn checked(text: &str) -> Result<String, Failure> {
+fn parse_rules(text: &str) -> Result<String, Failure> {
     text.parse::<Acceptance>()?;
     Ok(Vec::from_iter(text.split(',').map(str::trim)).join(","))
 }

@@ -27,8 +27,9 @@ const DEPTH_MAX: u32 = 8;
 /// The exit code of a shell for a command that it does not find.
 const NOT_FOUND: u8 = 127;
 
-/// The beginnings of the system properties that kraftd reads, or that change nothing.
-const HONOURED: [&str; 14] = [
+/// The name prefixes of the Java system properties that kraftd reads or that make no difference.
+/// The first log line lists all other properties as ignored.
+const KNOWN_PREFIXES: [&str; 14] = [
     jaas::PROPERTY,
     log4j::LOG_DIR,
     "log4j.configuration",
@@ -95,7 +96,7 @@ fn check_role(words: &[String]) -> anyhow::Result<()> {
         _ => pair[1].strip_prefix("--override=").map(str::to_owned),
     });
     let file = Path::new(&words[0]);
-    // A pipe would be empty for the next reader.
+    // Reading a pipe here would leave it empty for the controller or the JVM.
     if fs::metadata(file).is_ok_and(|found| !found.is_file()) {
         bail!("it is not a regular file");
     }
@@ -120,7 +121,7 @@ fn greeting(options: &Options) -> String {
 
     let names = options.words().filter_map(|word| word.split('=').next());
     let names = names.filter(|name| match name.strip_prefix("-D") {
-        Some(name) => !HONOURED.iter().any(|start| name.starts_with(start)),
+        Some(name) => !KNOWN_PREFIXES.iter().any(|start| name.starts_with(start)),
         None => name.starts_with('@') || name.starts_with("-agent"),
     });
 

@@ -27,7 +27,7 @@ use crate::runtime::stderr::{self, LogLine};
 
 /// The prefixes of module paths that logger names omit: users know the modules as `kraftd::raft` or
 /// `kraftd::http`.
-const PARTS: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::"];
+const OMITTED_PREFIXES: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::"];
 
 /// Starts logging for the rest of the process: to stderr, and to a file if `log4j` has one. The
 /// result changes the levels later.
@@ -181,7 +181,8 @@ fn public_target(module_path: &str) -> Cow<'_, str> {
         return format!("kraftd::server::{below}").into();
     }
 
-    match PARTS.iter().find_map(|part| module_path.strip_prefix(part)) {
+    let mut prefixes = OMITTED_PREFIXES.iter();
+    match prefixes.find_map(|prefix| module_path.strip_prefix(prefix)) {
         Some(below) => format!("kraftd::{below}").into(),
         None => module_path.into(),
     }

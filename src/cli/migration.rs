@@ -24,7 +24,7 @@ pub(super) fn refusal(config: &Config) -> Option<Finding> {
         .load(None, &mut |_, _| ())
         .ok();
     let log = log.filter(|log| {
-        // The records of `format`, or of an election alone, are no cluster yet.
+        // A log with only the records of `format` or of an election has no cluster metadata yet.
         log.provenance.offset >= Offset::ZERO && log.image.features().metadata_version().is_some()
     });
     let state = match log.map(|log| log.image.zk_migration()) {

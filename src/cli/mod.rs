@@ -254,12 +254,12 @@ fn dispatch(chosen: Command) -> anyhow::Result<ExitCode> {
         Command::Rehearse(args) => rehearse::run(&args),
         Command::Protections(args) => protections::run(&args),
         Command::Profile(args) => profile::command::run(&args),
-        Command::CheckConfig(args) => check(&args),
+        Command::CheckConfig(args) => run_check_config(&args),
         Command::Dump(args) => dump::run(&args),
         Command::State(args) => state::run(&args),
         Command::Diff(args) => diff::run(&args),
         Command::Quorum(args) => quorum::run(&args),
-        Command::Fsck(args) => verify(&args),
+        Command::Fsck(args) => run_fsck(&args),
         Command::Backup(args) => backup::run(&args),
         Command::Recover(args) => recover::run(&args),
         Command::Move(args) => recover::relocate::run(&args),
@@ -284,7 +284,7 @@ fn dispatch(chosen: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
+fn run_check_config(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     let mut text = Vec::new();
     let code = check_config(
         &args.file,
@@ -297,7 +297,7 @@ fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     Ok(print_findings(code, &text, args.json))
 }
 
-fn verify(args: &FsckArgs) -> anyhow::Result<ExitCode> {
+fn run_fsck(args: &FsckArgs) -> anyhow::Result<ExitCode> {
     let mut progress = progress::phase("Checking");
     let mut text = Vec::new();
     let code = fsck::fsck(&args.dir, args.json, &mut progress, &mut text)?;

@@ -1,4 +1,4 @@
-//! What the commands share that print an image at an offset or time.
+//! Helpers for the commands that print the metadata as it was at an offset or a time.
 
 use std::process::ExitCode;
 
@@ -26,7 +26,8 @@ pub(super) const fn changes<'a>(before: &'a Past, after: &'a Past) -> Changes<'a
     }
 }
 
-/// The exit code of a command that has written a copy of `copied`, and has printed its report.
+/// The exit code of a command that has written a copy of `copied`: [`PARTIAL_COPY`] if the copy is
+/// incomplete, else `printed`, the exit code of printing the report.
 pub(super) fn exit_code_of_copy(printed: ExitCode, copied: &Past) -> ExitCode {
     if printed == ExitCode::SUCCESS && copied.is_partial() {
         ExitCode::from(PARTIAL_COPY)
@@ -35,7 +36,8 @@ pub(super) fn exit_code_of_copy(printed: ExitCode, copied: &Past) -> ExitCode {
     }
 }
 
-/// The exit code of a command that printed images.
+/// The exit code of a command that has printed the images `shown`: a failure if one of them lacks
+/// records, else `printed`.
 pub(super) fn exit_code(printed: ExitCode, shown: &[&Past]) -> ExitCode {
     if shown.iter().any(|past| past.lacks_records) {
         ExitCode::FAILURE

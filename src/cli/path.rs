@@ -23,7 +23,7 @@ pub(super) fn named<P: AsRef<Path>>(path: P) -> Result<P, StreamNotAllowed> {
     Ok(path)
 }
 
-/// [`named`] as the parser of an argument.
+/// The clap parser for a path argument. It rejects `-`.
 pub(super) fn parser() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(named)
 }

@@ -23,7 +23,7 @@ use crate::observer::source::observation::{Doubt, Observation};
 use crate::runtime::Client;
 
 /// The number of partitions in a file of `--batches`. One request may cause at most 10,000 records.
-const BATCH: usize = 1_000;
+const BATCH_PARTITIONS: usize = 1_000;
 
 const THROTTLE_ADVICE: &str = "Execute the plan without --throttle: kafka-reassign-partitions.sh \
     would wait for a broker that is down. To limit the copying, first run these commands. Their \
@@ -85,7 +85,7 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     if let Some(failure) = &source.log_read_failure {
         report::note(&failure.text);
     }
-    // An error about a topic or a broker needs this explanation, too.
+    // Printed now, because it also explains a later error about an unknown topic or broker.
     report::note(&view.describe_origin(seen.image()));
     let mut warnings = view.missing_fact_warnings();
     warnings.push(
@@ -184,7 +184,7 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<Ex
     }
     if let Some(dir) = &args.batches {
         let save_batches = |draft: &Path| {
-            for (number, batch) in (1..).zip(plan.reassignments.chunks(BATCH)) {
+            for (number, batch) in (1..).zip(plan.reassignments.chunks(BATCH_PARTITIONS)) {
                 let file = |kind| draft.join(format!("{kind}-{number:05}.json"));
                 save(&file("rollback"), batch, true)?;
                 save(&file("batch"), batch, false)?;
@@ -255,7 +255,7 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool, bootstrap: Bootstr
         lines.push(format!("The plan deletes replicas of {partitions}."));
     }
     lines.extend(plan.failure_messages.iter().chain(&plan.warnings).cloned());
-    if plan.reassignments.len() > BATCH && args.batches.is_none() {
+    if plan.reassignments.len() > BATCH_PARTITIONS && args.batches.is_none() {
         lines.push("The plan is large for one reassignment: split it with --batches.".to_owned());
     }
 

@@ -22,7 +22,7 @@ thread_local! {
     static NEXT_LINE: Cell<Duration> = const { Cell::new(PROGRESS_PERIOD) };
 }
 
-/// Declares that the time so far was no work, so that no progress line is due for it.
+/// Postpones the next progress line by a whole period, because the time so far was spent waiting.
 pub(super) fn restart() {
     NEXT_LINE.set(Duration::from_micros(START.microseconds()) + PROGRESS_PERIOD);
 }

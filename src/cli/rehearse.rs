@@ -30,15 +30,16 @@ kraftd rehearse --json: one object
   config                 with --config: the document of check-config
 ";
 
-const HINT: &str = "The comparison used Kafka's default configs. If the controllers override any, \
-    such as min.insync.replicas, pass the server.properties of one with --config.";
+const DEFAULT_CONFIGS_HINT: &str = "The comparison used Kafka's default configs. If the \
+    controllers override any, such as min.insync.replicas, pass the server.properties of one with \
+    --config.";
 
-const MORE: &str = "Next: restart one broker when `kraftd can-stop` allows it, and rehearse again \
-    on a log directory or the running cluster; a backup has no log to replay. Or let `kraftd \
-    observe --rehearse` compare each decision from now on.";
+const PARTIAL_LOG_ADVICE: &str = "Next: restart one broker when `kraftd can-stop` allows it, and \
+    rehearse again on a log directory or the running cluster; a backup has no log to replay. Or \
+    let `kraftd observe --rehearse` compare each decision from now on.";
 
-const COMBINED: &str = "Next: this node is both broker and controller, and kraftd replaces only a \
-    controller. Give the controller its own process first: follow \
+const COMBINED_NODE_ADVICE: &str = "Next: this node is both broker and controller, and kraftd \
+    replaces only a controller. Give the controller its own process first: follow \
     docs/guide/combined-nodes.md. The comparison above is valid nevertheless.";
 
 const SOURCE: &str = "The log directory of a controller, a broker or an observer. A backup does \
@@ -94,14 +95,14 @@ pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
 
     let mut lines = rehearsal::text(found, doubt.as_deref());
     if differs && args.config.is_none() {
-        lines.push(HINT.to_owned());
+        lines.push(DEFAULT_CONFIGS_HINT.to_owned());
     }
     lines.extend(String::from_utf8_lossy(&checked).lines().map(str::to_owned));
     let roles = settings.static_configs.get("process.roles");
     if roles.is_some_and(|roles| roles.contains("broker") && roles.contains("controller")) {
-        lines.push(COMBINED.to_owned());
+        lines.push(COMBINED_NODE_ADVICE.to_owned());
     } else if found.is_partial() && !differs {
-        lines.push(MORE.to_owned());
+        lines.push(PARTIAL_LOG_ADVICE.to_owned());
     }
     Ok(report::print_text(code, &(lines.join("\n") + "\n")))
 }

@@ -45,7 +45,8 @@ impl Remote {
         self.args.bootstrap_server.is_some()
     }
 
-    /// Adds to a failure to get the log that the brokers cannot replace the log.
+    /// Extends an error from fetching the metadata log. If the user has named brokers, it explains
+    /// that `what` needs the log, which brokers do not serve.
     pub(super) fn without_log(&self, what: &str, error: anyhow::Error) -> anyhow::Error {
         use FailureKind::{Denied, Hidden, Unreachable};
         match report::kind_of(&error) {
@@ -147,7 +148,7 @@ impl Remote {
             Err(failure) if failure.kind == FailureKind::Denied => {
                 Err(FailureKind::Invalid.with(failure.to_string()))
             }
-            // The exit code of `Unreachable` stands for controllers.
+            // Exit code 3 (`Unreachable`) is reserved for controllers that do not respond.
             Err(failure) if failure.kind != FailureKind::Invalid => {
                 let advice = "List several brokers in --bootstrap-server. If no broker is running, \
                               use --bootstrap-controller";
@@ -169,7 +170,8 @@ impl Remote {
         self.brokers.get()?.as_ref().err()
     }
 
-    /// Whether a broker may answer later, and nothing works until then.
+    /// Whether the command must wait for a broker: no controller is named, and no broker of
+    /// `--bootstrap-server` has responded.
     pub(super) fn awaits_broker(&self) -> bool {
         self.brokers().is_err() && self.lacks_only_entrance()
     }
@@ -220,7 +222,8 @@ impl Remote {
         Ok(client)
     }
 
-    /// Adds these arguments to `options`, whose file replaces `--command-config`.
+    /// Loads the client for the controllers from `options` and the connection flags. A file in
+    /// `options` takes the place of `--command-config`.
     pub(super) fn client_with(&self, options: ClientOptions<'_>) -> Result<Client, Failure> {
         let servers = self.controller_addresses(&options)?;
         let is_shared = self.args.command_config.is_some() && self.args.broker_config.is_none();
@@ -322,7 +325,8 @@ impl Remote {
         }))
     }
 
-    /// [`Self::open`] for the argument SOURCE, which a user may take for a topic.
+    /// Opens the cluster or the files of the argument SOURCE. If SOURCE looks like a topic name and
+    /// is not a file, the error suggests `--topic`.
     pub(super) fn open_source(
         &self,
         path: Option<&Path>,
@@ -397,7 +401,8 @@ pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<Past, Failure
     Ok(past)
 }
 
-/// The files at a path that a user typed in place of `--bootstrap-controller`.
+/// Returns the files at `path` as a source. Fails with a hint at `--bootstrap-controller` if `path`
+/// does not exist and looks like `HOST:PORT`.
 pub(super) fn files(path: &Path) -> Result<Origin, Failure> {
     let name = path.to_string_lossy();
     let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());

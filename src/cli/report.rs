@@ -52,7 +52,7 @@ pub(super) fn suppress_repeated_notes() {
     PRINTED_NOTES.get_or_init(Mutex::default);
 }
 
-/// Prints a note about a state that can return, so it is never suppressed.
+/// Prints a progress note to stderr. Unlike [`note`], it may repeat an earlier text.
 pub(super) fn progress(text: &str) {
     say(text, |out, first| {
         out.titled(Severity::Advice, TITLE, first)
@@ -184,7 +184,8 @@ pub(super) fn kind_of(error: &anyhow::Error) -> FailureKind {
     failure.map_or(FailureKind::Invalid, |failure| failure.kind)
 }
 
-/// An error with its kind and its whole message, for the diagnosis, which keeps and copies errors.
+/// Converts an error to a [`Failure`] with the same kind and the whole message. The diagnosis needs
+/// errors that it can clone.
 pub(super) fn as_failure(error: anyhow::Error) -> Failure {
     kind_of(&error).with(format!("{error:#}"))
 }

@@ -26,7 +26,7 @@ pub(super) struct Platform {
     pub(super) warnings: Vec<String>,
     /// The properties that environment variables set.
     pub(super) variables: Vec<Override>,
-    /// The last line of a refusal.
+    /// Advice that is printed last if the config prevents the start.
     pub(super) advice: Option<&'static str>,
 }
 
@@ -107,8 +107,8 @@ pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-/// The value of `--keep-history` from its environment variable. An invalid value is no reason to
-/// refuse the start: only a node that runs can report the right one.
+/// The value of `--keep-history` from its environment variable. An invalid value only causes a
+/// warning, because only a running node can report the valid values.
 fn choice_in_variable() -> Option<Choice> {
     let text = std::env::var(Choice::VARIABLE)
         .ok()

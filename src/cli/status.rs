@@ -141,7 +141,7 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
         Severity::Advice | Severity::Healthy => 0,
     };
 
-    // Brokers that return can tell what the controllers deny.
+    // A broker that is down now may later supply what the controllers deny, so waiting can help.
     let is_denied = verdict.problems().any(|found| found.check == Check::Denied)
         && seen.cluster.source.broker_failure.is_none();
     Ok(Outcome {

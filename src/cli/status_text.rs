@@ -14,8 +14,8 @@ use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, 
 use super::terminal::Text;
 use crate::observer::source::client_changes::RecentChanges;
 
-/// What `--all` adds for a healthy cluster: the answers to frequent questions that no advice
-/// answers.
+/// The line that `--all` adds for a healthy cluster: whether the leaders are balanced, whether the
+/// `metadata.version` is up to date, and which failures the cluster tolerates.
 fn reassurance(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let applies = verdict.severity() == Severity::Healthy
         && subject.lists_all
@@ -308,14 +308,15 @@ impl Report<'_> {
         self.fix(finding, indent);
     }
 
-    /// Whether the user wants a whole list, of which a sentence has only examples.
-    fn completes(&self, names: usize) -> bool {
+    /// Whether to print a list of `names` entries in full: `--all` was given, and the finding's
+    /// text has only the first few.
+    fn lists_in_full(&self, names: usize) -> bool {
         self.lists_all() && names > EXAMPLES_MAX
     }
 
     fn effect(&mut self, effect: &Effect, indent: usize) {
         self.out.prose(indent, &effect.text);
-        if self.completes(effect.partitions.count) {
+        if self.lists_in_full(effect.partitions.count) {
             let rows = topic_lines(effect.partitions.names());
             self.whole_list(rows, effect.condition.label(), indent + 2);
         }
@@ -335,10 +336,10 @@ impl Report<'_> {
 
     /// Writes the advice and its commands, after the whole list of what they concern.
     fn fix(&mut self, finding: &Finding, indent: usize) {
-        if self.completes(finding.partitions.len()) {
+        if self.lists_in_full(finding.partitions.len()) {
             let rows = topic_lines(finding.partitions.iter().cloned());
             self.whole_list(rows, finding.check.name(), indent + 2);
-        } else if !finding.is_problem() && self.completes(finding.topics.len()) {
+        } else if !finding.is_problem() && self.lists_in_full(finding.topics.len()) {
             self.whole_list(&finding.topics, finding.check.name(), indent + 2);
         }
 
@@ -355,7 +356,7 @@ fn lowercase(sentence: &str) -> String {
     first.into_iter().chain(letters).collect()
 }
 
-/// The text of a finding, with the age of the time that ends it.
+/// The text of a finding. If it ends with a time, this adds how long ago that was.
 fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
     let text = lowercase(&finding.text);
     let now = subject.map(|subject| subject.now);

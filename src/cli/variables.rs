@@ -154,7 +154,8 @@ pub(super) fn complete(
         lacks_address = false;
     }
 
-    // The current profile may be that of another cluster, which must not get its passwords.
+    // The current profile applies only if it also supplies the addresses. Otherwise its passwords
+    // could be sent to another cluster.
     if name.is_none() && lacks_address {
         name = profiles.current();
     }
@@ -202,8 +203,8 @@ pub(super) fn addresses(text: &str, peers: PeerKind) -> BootstrapAddresses<'_> {
     }
 }
 
-/// Whether a file has this name, or the name is meant for one: it is relative to the working
-/// directory, or lies in a folder of the root directory.
+/// Whether `path` exists or is meant as a file: it starts with `.` or `..`, or with an existing
+/// top-level directory such as `/var`.
 fn is_file(path: &Path) -> bool {
     let top: PathBuf = path.components().take(2).collect();
     path.exists()

@@ -16,7 +16,9 @@ use crate::observer::source::past::Past;
 use crate::observer::tree::iso_time;
 use crate::observer::tree::leaf::provenance_json;
 
-/// The quorum of `past`, which was read from `origin` and must be a state that a cluster had.
+/// Reads the voters and the `kraft.version` from the files of `origin`, as they were at the last
+/// offset of `past`. Fails if `past` has no records or no `metadata.version`, because no cluster
+/// that has started has such metadata.
 pub(crate) fn quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
@@ -29,7 +31,8 @@ pub(crate) fn quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
     origin.read(|files| Ok(Quorum::read(files, last)?))
 }
 
-/// The cluster id of the files or of `--cluster-id`, which must agree.
+/// Returns the cluster id that was `found` in the files, or else the one `given` with
+/// `--cluster-id`. Fails if the two differ, or if both are missing.
 pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> anyhow::Result<String> {
     match (found, given) {
         (Some(found), Some(given)) if found != given => {

@@ -78,7 +78,7 @@ impl Wait {
     /// Says for what the command waits, if that has changed, and sleeps until the next attempt.
     pub(super) fn pause(&mut self, reason: String) {
         let last_note = self.last_note.as_ref();
-        if last_note.is_none_or(|(last, at)| is_news(last, &reason, at.elapsed())) {
+        if last_note.is_none_or(|(last, at)| needs_new_note(last, &reason, at.elapsed())) {
             report::progress(&format!("waiting: {reason}"));
             self.last_note = Some((reason, now()));
         }
@@ -92,7 +92,7 @@ impl Wait {
 
 /// Whether `reason` deserves a new progress note. Ages and counts change with each attempt, so they
 /// alone renew a note only now and then.
-fn is_news(last: &str, reason: &str, since_last: Duration) -> bool {
+fn needs_new_note(last: &str, reason: &str, since_last: Duration) -> bool {
     let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
     last != reason && (since_last >= FIGURES_INTERVAL || words(last) != words(reason))
 }
@@ -155,7 +155,7 @@ fn is_transient(error: &anyhow::Error, remote: &Remote) -> bool {
     match report::kind_of(error) {
         // A broker that has not registered yet is not found.
         FailureKind::Unreachable | FailureKind::Rejected | FailureKind::NotFound => true,
-        // Without `--wait`, silent brokers count as a wrong address.
+        // `Remote::brokers` reports brokers that do not respond as `Invalid`, a wrong address.
         FailureKind::Invalid => remote.lacks_only_entrance(),
         FailureKind::Denied
         | FailureKind::Hidden
@@ -164,7 +164,8 @@ fn is_transient(error: &anyhow::Error, remote: &Remote) -> bool {
     }
 }
 
-/// Whether the client config fits none of the addresses. One that is silent may still accept it.
+/// Whether TLS or SASL authentication was rejected at every address. An address that has not
+/// responded may still accept the client, so it makes the result false.
 pub(super) fn is_client_rejected(answers: &[Answer]) -> bool {
     let is_rejection = |answer: &Answer| answer.failure().is_some_and(|call| call.is_rejection);
     !answers.is_empty() && answers.iter().all(is_rejection)

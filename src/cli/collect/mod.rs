@@ -62,8 +62,8 @@ pub(super) struct Collector<'a> {
     path: Option<&'a Path>,
     wanted: Wanted,
     session: Option<BrokerSession>,
-    /// Set while the brokers know more than the controllers. The next observation then starts at
-    /// the brokers, too.
+    /// Set if the last observation got current metadata from the brokers instead of the metadata
+    /// log. The next observation then asks the brokers first.
     fallback: Option<BrokerFallback>,
 }
 
@@ -134,7 +134,8 @@ impl<'a> Collector<'a> {
         }))
     }
 
-    /// Adds what only a watch of the brokers shows. After a long watch, looks at the cluster again.
+    /// Samples the brokers for what `extent` asks, and adds the results to `seen`. If that took
+    /// long, the metadata is read again first.
     pub(super) fn watch(
         &mut self,
         mut seen: Observation,
@@ -167,8 +168,9 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Queries the controllers. A command cannot tell since when the leader is missing, so it waits
-    /// for as long as a handover may take. A proof has its own way to wait for a new leader.
+    /// Queries the controllers. A command cannot tell how long the leader has been missing, so it
+    /// retries for as long as a leader change may take. A command that needs a liveness proof does
+    /// not retry here, because [`Reports`] waits for the new leader.
     fn facts_after_handover(&self) -> Result<ClusterFacts, Failure> {
         let deadline = now() + Duration::from_millis(HANDOVER_MS);
         loop {

@@ -42,7 +42,8 @@ impl Reports {
         Ok((facts, is_proven || requested_ms > PROOF_MS_MAX))
     }
 
-    /// The last report before the metadata is read.
+    /// Queries reports until the liveness proof is complete or has timed out, and returns the last
+    /// one. Callers do this before they read the metadata.
     pub(super) fn before(
         &mut self,
         mut query: impl FnMut() -> Result<ClusterFacts, Failure>,
@@ -55,8 +56,8 @@ impl Reports {
         }
     }
 
-    /// The last report after the metadata was read. A node may have died meanwhile, so a proof
-    /// needs a further report.
+    /// Queries one more report after the metadata was read, because a node may have died meanwhile.
+    /// If no proof is needed, returns `before` instead.
     pub(super) fn after(
         &mut self,
         before: ClusterFacts,

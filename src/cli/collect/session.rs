@@ -8,7 +8,8 @@ use crate::cli::remote::Remote;
 use crate::observer::clients::client_view::{ClientView, Depth};
 use crate::runtime::Client;
 
-/// A command that repeats its question keeps the session, which knows the unanswered queries.
+/// A client of the brokers, with the metadata that they have reported. A command that retries keeps
+/// its session, which remembers the queries that got no response.
 pub(in crate::cli) struct BrokerSession {
     pub(in crate::cli) view: ClientView,
     pub(in crate::cli) network: Network,

@@ -24,16 +24,16 @@ use crate::runtime::{Client, Measurement};
 
 /// The number of partitions in the sample. Blocked producers leave a gap in few partitions, so it
 /// is large.
-const PARTITIONS: usize = 20_000;
+const SAMPLE_SIZE: usize = 20_000;
 /// The shortest watch, which is enough to see whether partitions have writes.
 const FIRST_LOOK: Duration = Duration::from_millis(700);
 /// A longer watch, which is enough for the fill rate of a disk and the first signs of a slow
 /// broker.
 const SECOND_LOOK: Duration = Duration::from_secs(3);
 /// After a watch that takes longer than this, the command's copy of the metadata is too old.
-const QUICK: Duration = Duration::from_secs(2);
+const STALE_AFTER: Duration = Duration::from_secs(2);
 /// The longest watch: a broker session, and the time to notice a silent broker.
-const LIMIT: Duration = Duration::from_millis(MEASURING_MS_MIN);
+const WATCH_MAX: Duration = Duration::from_millis(MEASURING_MS_MIN);
 
 /// The results of a watch.
 #[derive(Default)]
@@ -62,10 +62,11 @@ impl Watched {
     }
 }
 
-/// What a command wants to know.
+/// Which measurements a command wants from a watch of the brokers.
 #[derive(Default)]
 pub(in crate::cli) struct Extent<'a> {
-    /// Also look for stalled followers if the leader does: its verdict takes a whole session.
+    /// Whether to look for stalled followers even if the active controller does so too. The
+    /// controller needs a whole broker session timeout to report one.
     pub(in crate::cli) new_stalls: bool,
     pub(in crate::cli) log_ends: bool,
     pub(in crate::cli) disks: bool,
@@ -138,7 +139,7 @@ pub(super) fn watch(
         let id = brokers.cluster_id.clone();
         let pool = Arc::new(Pool::new(settings.clone(), id, Some(listener.to_owned())));
         let hidden = brokers.hidden_topics(settings, image).await;
-        let mut rounds = Rounds::new(Arc::clone(&pool), PARTITIONS);
+        let mut rounds = Rounds::new(Arc::clone(&pool), SAMPLE_SIZE);
         rounds.leave_out(&hidden);
         let measurement = Measurement::new(
             Meter::new(extent.meter_options(), hidden),
@@ -162,7 +163,7 @@ pub(super) fn watch(
             diagnoses,
             measured,
             sampling,
-            took_long: clock.start.elapsed() > QUICK,
+            took_long: clock.start.elapsed() > STALE_AFTER,
         }
     })
 }
@@ -192,7 +193,7 @@ struct WatchClock {
 impl WatchClock {
     fn announce(&self, after: Duration, state: &str) {
         if self.start.elapsed() > after && !self.is_announced.replace(true) {
-            let limit = LIMIT.as_secs();
+            let limit = WATCH_MAX.as_secs();
             report::note(&format!(
                 "a broker may be {state}; watching for up to {limit} s"
             ));
@@ -212,7 +213,7 @@ impl WatchClock {
             running.tick(|| (image.clone(), offset), level).await;
             let present = running.present(image, offset, level);
             let limit = match running.meter.remaining_wait(present, is_measured) {
-                MeasuringWait::Long => LIMIT,
+                MeasuringWait::Long => WATCH_MAX,
                 MeasuringWait::Briefly => SECOND_LOOK,
                 MeasuringWait::No => FIRST_LOOK,
             };
@@ -223,7 +224,8 @@ impl WatchClock {
         }
     }
 
-    /// Samples partitions until a broker is gravely sick, none is suspected, or [`LIMIT`] passes.
+    /// Samples partitions until a broker is hung or unreachable, no broker is suspected, or
+    /// [`WATCH_MAX`] has passed.
     async fn until_clear(
         &self,
         mut rounds: Rounds,
@@ -233,10 +235,10 @@ impl WatchClock {
             let found = rounds.next(|| image.clone()).await;
             let is_clear =
                 found.iter().any(|known| known.illness.is_grave()) || !rounds.has_suspicion(image);
-            if is_clear || self.start.elapsed() > LIMIT {
+            if is_clear || self.start.elapsed() > WATCH_MAX {
                 break found;
             }
-            self.announce(QUICK, "sick");
+            self.announce(STALE_AFTER, "sick");
         };
 
         let suspects = SuspectedBrokers {

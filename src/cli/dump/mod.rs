@@ -93,7 +93,7 @@ pub(super) fn dump(
             for item in source.files().flat_map(|file| source.walk(file)) {
                 if let Ok(Item::Batch { batch, .. }) = item {
                     read(&batch, |_, read| {
-                        selection.learn(&read);
+                        selection.note_topic_id(&read);
                         Ok(())
                     })?;
                 }

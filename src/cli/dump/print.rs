@@ -212,7 +212,7 @@ impl<'a> Printer<'a> {
     /// Type, version, size and bytes of an unreadable record.
     fn unknown(&self, batch: &Batch, raw: &RawRecord) -> Map<String, Value> {
         let value = raw.value.as_deref().unwrap_or_default();
-        let (kind, version) = numbers(batch, raw);
+        let (kind, version) = type_and_version(batch, raw);
         let mut object = Map::new();
         object.insert("type".to_owned(), json!(kind));
         object.insert("version".to_owned(), json!(version));
@@ -229,7 +229,7 @@ impl<'a> Printer<'a> {
     }
 
     pub(super) fn damage(&mut self, damage: &Damage) -> io::Result<()> {
-        // After these two faults, the damaged bytes still begin with the header of a batch.
+        // A batch with a wrong checksum or a missing end still has a header that can be printed.
         if let Some(header) = damage.header
             && let Some(BatchFault::BadCrc { .. } | BatchFault::Truncated) = damage.fault
         {
@@ -287,8 +287,8 @@ pub(super) const fn name(kind: DamageKind) -> &'static str {
     }
 }
 
-/// The numbers of type and version of an unreadable record, if they are there.
-fn numbers(batch: &Batch, raw: &RawRecord) -> (Option<u32>, Option<u32>) {
+/// The numeric type and version of an unreadable record, as far as its bytes contain them.
+fn type_and_version(batch: &Batch, raw: &RawRecord) -> (Option<u32>, Option<u32>) {
     if batch.is_control() {
         // The key of a control record has a version and then the type, with two bytes each.
         let kind = match raw.key.as_deref() {

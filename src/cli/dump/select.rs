@@ -29,8 +29,8 @@ impl<'a> Selection<'a> {
         self.args.offsets.is_none() && self.args.types.is_empty() && self.args.topic.is_none()
     }
 
-    /// Collects an id of the topic.
-    pub(super) fn learn(&mut self, read: &Read) {
+    /// Remembers the topic id if `read` is the record that creates the topic of `--topic`.
+    pub(super) fn note_topic_id(&mut self, read: &Read) {
         if let Read::Metadata(record) = read
             && let Record::Topic(topic) = &record.record
             && self.args.topic.as_deref() == Some(&topic.name)

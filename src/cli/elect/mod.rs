@@ -1,4 +1,5 @@
-//! `kraftd elect`: gives partitions without a leader to the replica with the best log.
+//! `kraftd elect`: for each partition without a leader, elects the replica with the most complete
+//! log.
 
 mod saved;
 

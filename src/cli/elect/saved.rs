@@ -14,15 +14,16 @@ use serde_json::{Value, json};
 const FORMAT: &str = "kraftd-elect";
 const VERSION: u64 = 1;
 /// The maximum size of the file, which is more than a million replica lists take.
-const BYTES_MAX: u64 = 1 << 29;
+const FILE_BYTES_MAX: u64 = 1 << 29;
 
 pub(crate) struct Saved {
     path: PathBuf,
     cluster_id: String,
 }
 
-/// Keeps a second run from restoring the lists of this one. The file itself comes and goes, so its
-/// directory has the lock, if the file system supports that.
+/// Locks the directory of the file at `path`, so that a second run cannot restore the replica lists
+/// that this run has reordered. The file itself is replaced and deleted, so it cannot hold the
+/// lock. On a file system without locks, the run continues unlocked.
 pub(crate) fn lock(path: &Path) -> anyhow::Result<File> {
     let dir = path.parent().unwrap_or(path);
     let name = dir.display();
@@ -42,7 +43,7 @@ impl Saved {
 
     /// Reads the saved replica lists. There are none if the file does not exist.
     pub(crate) fn read(&self) -> anyhow::Result<Vec<Reorder>> {
-        let Some(bytes) = atomic::read_small(&self.path, BYTES_MAX)? else {
+        let Some(bytes) = atomic::read_small(&self.path, FILE_BYTES_MAX)? else {
             return Ok(Vec::new());
         };
 

@@ -1,4 +1,5 @@
-//! The files of a profile. A mistake is refused by its line and its key, without a secret.
+//! Validates the client config files of a profile. An error names the line and the property, but
+//! never shows a secret.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -44,7 +45,7 @@ pub(in crate::cli) struct Side {
 }
 
 /// The properties that a client has and a broker has not.
-const OF_CLIENTS: [&str; 6] = [
+const CLIENT_KEYS: [&str; 6] = [
     CONTROLLERS.key,
     BROKERS.key,
     "security.protocol",
@@ -54,8 +55,8 @@ const OF_CLIENTS: [&str; 6] = [
 ];
 /// An unknown property with one of these prefixes is a mistake. Others can be of producers or
 /// consumers.
-const STARTS: [&str; 4] = ["bootstrap.", "sasl.", "security.", "ssl."];
-const USUAL: [&str; 7] = [
+const CHECKED_PREFIXES: [&str; 4] = ["bootstrap.", "sasl.", "security.", "ssl."];
+const COMMON_KEYS: [&str; 7] = [
     acceptance::IGNORE_CONFIG,
     "default.api.timeout.ms",
     "request.timeout.ms",
@@ -73,7 +74,7 @@ static JOINED: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(ssl|sasl)\.[\w.]+\s*=|\s[\w.]+\s*=").expect("a valid pattern"));
 
 /// The suffixes of the properties whose values `show` prints. Any other one may hold a secret.
-const PUBLIC: [&str; 10] = [
+const PUBLIC_SUFFIXES: [&str; 10] = [
     CONTROLLERS.key,
     BROKERS.key,
     acceptance::IGNORE_CONFIG,
@@ -87,7 +88,7 @@ const PUBLIC: [&str; 10] = [
 ];
 
 pub(super) fn is_public(key: &str) -> bool {
-    PUBLIC.iter().any(|end| key.ends_with(end))
+    PUBLIC_SUFFIXES.iter().any(|end| key.ends_with(end))
 }
 
 /// What is wrong in a file of a profile.
@@ -140,7 +141,7 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
         mistakes,
     };
     let lines = config::read_lines(&file).map_err(|error| error.named(name))?;
-    // Only the first one counts: the lines after it can be the rest of a broken secret.
+    // Report only the first mistake: the lines after it can be the rest of a broken secret.
     let first = lines.iter().find_map(|line| {
         let message = mistake(line, role)?;
         let line = Some(line.number);
@@ -213,16 +214,17 @@ fn try_client(
 fn mistake(line: &Line, role: Role) -> Option<String> {
     let key = line.key.as_str();
     let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-    let is_known =
-        OF_CLIENTS.contains(&key) || USUAL.contains(&key) || keys::find_prefixed(key).is_some();
+    let is_known = CLIENT_KEYS.contains(&key)
+        || COMMON_KEYS.contains(&key)
+        || keys::find_prefixed(key).is_some();
     let is_key = key.contains('.') && key.chars().all(is_letter);
-    let mut usual = OF_CLIENTS.iter().chain(&USUAL);
+    let mut usual = CLIENT_KEYS.iter().chain(&COMMON_KEYS);
     let near = usual.find(|name| name.contains('.') && edit_distance(name, key, 3).is_some());
     let path = line.value.trim();
     let is_path = key.ends_with("store.location");
 
     let message = match near {
-        // Such a line can be a part of a password or of a private key.
+        // A line without a valid property name can be a part of a password or of a private key.
         _ if !is_known && !is_key => NO_PROPERTY.to_owned(),
         _ if is_public(key) && JOINED.is_match(&line.value) => {
             format!(
@@ -231,7 +233,7 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
             )
         }
         Some(name) if !is_known => format!("{key} is unknown; write {name}"),
-        _ if !is_known && STARTS.iter().any(|start| key.starts_with(start)) => {
+        _ if !is_known && CHECKED_PREFIXES.iter().any(|start| key.starts_with(start)) => {
             format!("{key} is unknown; correct or remove it")
         }
         _ if key.starts_with("bootstrap.") && key != role.key => {
@@ -261,7 +263,7 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
         _ => return None,
     };
 
-    // The messages above name the key.
+    // The messages above contain the property's name, which is shown only if it cannot be a secret.
     Some(if line.has_public_name {
         message
     } else {

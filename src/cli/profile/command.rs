@@ -114,7 +114,7 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
     Ok(report::print_text(0, &line))
 }
 
-/// The findings that a valid profile accepts.
+/// The `--ignore` rules of the profile `name`; empty if the profile is missing or invalid.
 fn rules(profiles: &Profiles, name: &str) -> BTreeSet<String> {
     let sides = profiles
         .read(name)

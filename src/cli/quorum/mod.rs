@@ -161,7 +161,7 @@ fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
     let problems = findings.iter().filter(|finding| finding.is_problem());
     let reasons = Vec::from_iter(problems.map(|problem| problem.text.as_str()));
     let is_denied = findings.iter().any(|found| found.check == Check::Denied);
-    // A broker that returns can forward what the controllers refuse.
+    // A broker that is down now may later forward the request that the controllers refuse.
     let may_forward = remote.broker_failure().is_some();
     Outcome {
         code: exit_code(&quorum, &findings),
@@ -189,7 +189,7 @@ fn watch(args: &QuorumArgs, remote: &Remote) -> anyhow::Result<ExitCode> {
             return Ok(code);
         }
 
-        // The bootstrap controllers may be the ones that stop.
+        // Remember the addresses of all controllers, because the bootstrap controllers may stop.
         let quorum = Quorum::new(&answers);
         if !quorum.views.is_empty() {
             let members = quorum.members.iter();

@@ -134,7 +134,7 @@ fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
 }
 
 /// The hint that this command may run outside the cluster's network. It is empty if the controllers
-/// miss each other, which the place of this command does not explain.
+/// cannot reach each other either, which the location of this command does not explain.
 fn outside_hint(quorum: &Quorum<'_>, findings: &[Finding]) -> &'static str {
     let is_missed = |found: &Finding| match found.check {
         Check::UnreachableEndpoint => true,

@@ -79,8 +79,8 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Resul
     if !todo.contains(&config.metadata_log_dir) {
         warn_of_unapplied(args, config);
     } else if config.roles.contains(&Role::Controller) {
-        warnings.extend(other_port(&plan, config));
-        warnings.extend(older_java(&plan));
+        warnings.extend(port_mismatch_warning(&plan, config));
+        warnings.extend(older_java_warning(&plan));
     }
     if !todo.is_empty() {
         *output += &format!("Bootstrap metadata: {}\n", describe(&plan));
@@ -94,7 +94,7 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Resul
 
 /// Warns if this voter's port differs from that in its config. As in Kafka, that is no error: a
 /// proxy or NAT can map one port to the other.
-fn other_port(plan: &Plan, config: &Config) -> Option<String> {
+fn port_mismatch_warning(plan: &Plan, config: &Config) -> Option<String> {
     let id = config.node_id;
     let recorded = plan.voters.as_ref()?.get(&id)?.port;
     let own = config.advertised_listeners.first()?.port;
@@ -109,7 +109,7 @@ fn other_port(plan: &Plan, config: &Config) -> Option<String> {
 
 /// Warns that an older Java controller would not read the bootstrap records. A `metadata.version`
 /// that its release supports suggests that it can use the directory.
-fn older_java(plan: &Plan) -> Option<String> {
+fn older_java_warning(plan: &Plan) -> Option<String> {
     let text = "a Java controller older than Kafka 4.4 would not read the initial feature levels \
                 and SCRAM users from this directory. For such a controller, format with the \
                 kafka-storage.sh of its own release.";

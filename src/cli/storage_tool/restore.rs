@@ -34,15 +34,15 @@ pub(super) fn find_log(dir: &Path, args: &FormatArgs) -> Result<Option<Source>> 
     Ok(Some(source))
 }
 
-/// What `--ignore-formatted` would waive in the metadata log directory `dir`, apart from skipping
-/// formatted directories.
+/// A warning that `--ignore-formatted` would also adopt the metadata log in `dir`, although no file
+/// names its cluster. `None` if `dir` has no such log.
 pub(super) fn waived_by_flag(dir: &Path, args: &FormatArgs) -> Option<String> {
     let partition = dir.join(PARTITION_DIR);
     let is_unformatted = matches!(
         MetaProperties::read(&dir.join(META_PROPERTIES_FILE)),
         Ok(None)
     );
-    // The flag does not waive an unreadable directory: `find_log` refuses it.
+    // An unreadable directory needs no warning: `find_log` refuses it even with the flag.
     let has_log = || Source::open_partition(&partition).is_ok_and(|log| log.has_records());
 
     (is_unformatted && has_log() && !names_cluster(&partition)).then(|| {
@@ -68,7 +68,8 @@ fn unknown_cluster(partition: &Path, args: &FormatArgs) -> String {
     )
 }
 
-/// The directory id of `node` in the newest readable voters record. Damage is left to the start.
+/// The directory id of `node` in the newest readable voters record. Damaged batches are skipped
+/// here; the next start of the node deals with them.
 pub(super) fn voter_directory(source: &Source, node: NodeId) -> Result<Option<Uuid>> {
     let mut newest_end = Offset::ZERO;
     let mut directory_id = None;

@@ -112,7 +112,7 @@ impl Settings {
         let mut settings = Self::default();
         let mut name = None;
         for part in inner.split(',').filter(|part| !part.trim().is_empty()) {
-            // Such a part can be the rest of a password with a comma.
+            // A part without `=` can be the rest of a password with a comma, so it is hidden.
             let (key, value) = part.split_once('=').with_context(|| {
                 format!(
                     "Failed to find equals sign in SCRAM argument '{HIDDEN}'. Write each field as \
