@@ -151,9 +151,9 @@ impl BrokerClient {
         }
     }
 
-    /// Queries a broker's logs over a new connection. Questions need READ on the topics, sizes
-    /// DESCRIBE on the cluster, and everything else DESCRIBE on the topics. Each response may take
-    /// [`PeerSettings::request_timeout`].
+    /// Queries a broker's logs over a new connection. Leader epochs and batch headers need READ on
+    /// the topics, sizes need DESCRIBE on the cluster, and everything else needs DESCRIBE on the
+    /// topics. Each response may take [`PeerSettings::request_timeout`].
     ///
     /// # Errors
     /// Why the broker has answered for no partition.

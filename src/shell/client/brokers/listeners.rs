@@ -17,8 +17,8 @@ use crate::config::HostPort;
 
 /// Behind a firewall, each probe takes its whole time limit, so many must run at once.
 const SOCKETS_MAX: usize = 256;
-/// The time limit for a listener that has not answered, although that of another broker has. It
-/// covers a lost packet, which TCP repeats after a second.
+/// The time limit for the second probe of a listener that has not answered, although the same
+/// listener of another broker has. It covers a lost packet, which TCP resends after a second.
 const SECOND_LIMIT: Duration = Duration::from_secs(2);
 
 struct Probe {

@@ -24,9 +24,11 @@ use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::Garbage;
 use crate::wire::shapes;
 
-/// A broker's report of its log directories is invalid beyond this limit and the following ones.
+/// A DescribeLogDirs response with more directories than this counts as invalid.
 const DIRECTORIES_MAX: usize = 256;
+/// Larger reported sizes of volumes and replicas are capped at this value.
 const VOLUME_BYTES_MAX: i64 = i64::MAX / 1_000;
+/// Longer reported topic names and directory paths are cut to this length.
 const NAME_BYTES_MAX: usize = 249;
 /// The size that a managed service reports if it hides the sizes of its volumes.
 const UNKNOWN_SIZE: i64 = -1;
@@ -125,8 +127,8 @@ impl Connection {
         Ok(Ok(all.collect()))
     }
 
-    /// The error code for each group. The broker logs each denied group, so the first one goes
-    /// alone.
+    /// Describes the groups, and returns the error code of each. The broker logs each denied group,
+    /// so the first group is sent alone, and a denial ends the query.
     pub(super) async fn describe_groups(
         &mut self,
         names: &[&str],

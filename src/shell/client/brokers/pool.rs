@@ -203,7 +203,8 @@ impl Pool {
         let request = start.elapsed() - opening;
         self.finish(to, open, result)?;
 
-        // A broker can also stall while the connection opens. A long link must not look like that.
+        // A broker can also stall while the connection opens. The expected round trips are
+        // subtracted, so that high network latency does not count as a stall.
         let stall = opening.saturating_sub(request * OPENING_ROUND_TRIPS);
         Ok(request.max(stall))
     }

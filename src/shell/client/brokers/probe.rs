@@ -15,9 +15,10 @@ use tokio::time::{Instant, timeout};
 use crate::client::peer::{dial, resolver};
 use crate::config::HostPort;
 
-/// Limits the sockets of the callers that wait for the result.
+/// Limits the concurrent probes whose [`LIMIT`] includes the wait for a slot.
 static SLOTS: Semaphore = Semaphore::const_new(8);
-/// Limits the sockets of first connections, of which many may get no response.
+/// Limits the concurrent probes that wait for a slot without a time limit, such as the first probe
+/// of each port. Many of these may get no response.
 static FIRST_SLOTS: Semaphore = Semaphore::const_new(8);
 /// The time limit of a probe. A listener in the same network responds within it.
 pub(super) const LIMIT: Duration = Duration::from_millis(400);

@@ -1,7 +1,7 @@
 //! Runs the controller's queries to brokers, with limits that hanging brokers cannot exhaust.
 //!
-//! A query starts in one of the first slots, and moves to a second set if it takes long. If both
-//! sets are full, it fails, so the first slots always become free soon.
+//! A query starts with a permit of the semaphore `first`, and exchanges it for one of `slow` if it
+//! takes long. If neither has a free permit then, the query fails. So new queries never wait long.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -27,8 +27,8 @@ pub const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUTS_MAX: u32 = 3;
 /// How long a query may keep others from starting.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
-/// The most concurrent queries to one registration of a broker. The controller repeats an
-/// unanswered query, and two can be samples.
+/// The most concurrent queries to one registration of a broker. That leaves room for retries of an
+/// unanswered query, and for the two periodic samples of log ends and high watermarks.
 const BROKER_QUERIES_MAX: usize = 5;
 
 impl PeerSettings {
@@ -60,7 +60,8 @@ impl Queries {
     /// Creates the runner of queries. It connects with PLAINTEXT if `settings` is `None`.
     pub(super) fn new(settings: Option<PeerSettings>, cluster_id: &str) -> Self {
         let settings = settings.unwrap_or_else(PeerSettings::for_brokers);
-        // Together half of the outgoing connections; a quorum needs few.
+        // The two semaphores together allow half of the outgoing connections. The quorum needs only
+        // a few of the rest.
         let slots = OpenFiles::current().outgoing_max() as usize / 4;
         Self {
             client: BrokerClient::new(settings, cluster_id),

@@ -73,7 +73,8 @@ impl Rounds {
         is_awaited || self.watch.has_suspicion(image)
     }
 
-    /// See [`ExternalBrokerMonitor::stalled_followers`].
+    /// The ids of the in-sync followers that are behind their leader and have stopped advancing;
+    /// see [`ExternalBrokerMonitor::stalled_followers`].
     pub fn stalled(&self) -> BTreeSet<i32> {
         self.watch.stalled_followers(self.now())
     }
@@ -108,7 +109,8 @@ impl Rounds {
         let mut targets = BTreeMap::new();
         for broker in image.brokers().values().filter(|broker| broker.is_active()) {
             let target = self.pool.target(broker);
-            // Each other failure can be a sign of sickness, so it gets no pause here.
+            // Only a refusal gets a backoff. Any other failure can be a sign of a sick broker, so
+            // that broker is queried again.
             let refusal = self.pool.failure(&target).filter(Reason::is_refusal);
             match refusal.map_or_else(|| target.recipient(), Err) {
                 Err(why) => self.obstacle = Some(at_broker(broker.id, &why)),

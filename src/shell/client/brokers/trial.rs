@@ -142,7 +142,8 @@ impl Trier {
     }
 }
 
-/// Those of `resources` on which the broker denies the queries of the checks.
+/// Returns those of `resources` on which the broker denies access. Only the diagnostic checks need
+/// these resources, and no protection does.
 async fn denied_to_checks(
     connection: &mut Connection,
     resources: &CheckResources,
@@ -234,7 +235,8 @@ async fn has_caught_up(connection: &mut Connection, sample: &Sample) -> Result<b
     Ok(false)
 }
 
-/// Tries to read the sampled logs. Returns the terms of each partition that it could read.
+/// Tries to read the sampled logs. For each partition that it could read, returns the [`Terms`],
+/// the hash of the topic's ACLs.
 async fn read_logs(
     open: &mut Identified,
     sample: &Sample,

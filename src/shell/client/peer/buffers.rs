@@ -9,7 +9,7 @@ use super::protocol;
 use crate::wire::frame::LENGTH_BYTES;
 
 /// How much the read buffer grows at a time for a long frame.
-const RAISE_BYTES: usize = 256 * 1024;
+const GROW_BYTES: usize = 256 * 1024;
 /// The size of the read buffer of an idle connection.
 const READ_BYTES_MIN: usize = 4 * 1024;
 /// Frames up to this size are copied out of the read buffer. Otherwise a small part of a frame that
@@ -37,7 +37,7 @@ pub(super) fn reserve(buffer: &mut BytesMut) {
         Ok(Some(length)) => (LENGTH_BYTES + length).saturating_sub(buffer.len()),
         Ok(None) | Err(_) => 0,
     };
-    buffer.reserve(wanted.clamp(READ_BYTES_MIN, RAISE_BYTES));
+    buffer.reserve(wanted.clamp(READ_BYTES_MIN, GROW_BYTES));
 }
 
 /// Writes a part of `out` and flushes it. If this is cancelled, `is_unflushed` tells whether a TLS

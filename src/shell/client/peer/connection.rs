@@ -158,7 +158,7 @@ impl Connection {
         &self.buffer
     }
 
-    /// See [`login::mechanisms`].
+    /// Asks for the SASL mechanisms that the other side offers; none if it has no SASL.
     pub(in crate::client) async fn mechanisms(mut self) -> Result<Vec<String>, PeerError> {
         login::mechanisms(&mut self.stream).await
     }

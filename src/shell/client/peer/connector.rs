@@ -410,8 +410,8 @@ impl Connection<'_> {
         let is_other = |address: &Address| *address != self.target;
         let is_elsewhere = match demand.queue.front() {
             Some(queued) => is_other(&queued.to),
-            // Only when the core sets the address anew: otherwise requests to one address and
-            // keeping another open would alternate.
+            // An idle connection moves only after the core has changed `keep_open`. Otherwise it
+            // would alternate between that address and the address of the requests.
             None if protocol.is_busy() || demand.keep_changes == self.keep_changes => false,
             None => demand.keep_open.as_ref().is_some_and(is_other),
         };
@@ -532,7 +532,7 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// When the first response is late, or without requests when the connection is idle.
+    /// The earliest deadline of a response; without pending requests, the end of the idle timeout.
     fn deadline(&self, protocol: &Protocol, last_used: Instant) -> Instant {
         const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
         if let Some(deadline) = protocol.deadline() {
@@ -586,7 +586,7 @@ impl Connection<'_> {
                 lock(&connector.status).error = None;
                 lock(&connector.demand).is_lost = false;
                 let (host, port) = &self.target;
-                // A node without a leader replaces such a connection every few seconds.
+                // A node without a leader replaces its bootstrap connections every few seconds.
                 if lock(&connector.fruitless_since).take().is_some() {
                     tracing::debug!("Reconnected to {} at {host}:{port}", connector.name);
                 } else {

@@ -25,7 +25,7 @@ use crate::wire::shapes;
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 /// ResourceType of the configuration of a node.
-const NODE: i8 = 4;
+const BROKER_RESOURCE: i8 = 4;
 
 /// The response to DescribeCluster.
 #[derive(Clone, Debug)]
@@ -111,8 +111,9 @@ impl Connection {
         }
     }
 
-    /// Fetches as no replica, without waiting. Every node names its epoch and leader, and rejects
-    /// the request unless it leads in `epoch`; none leads in 0. Needs CLUSTER_ACTION.
+    /// Sends a Fetch without a replica id and without a wait. Every node responds with its epoch
+    /// and leader, and with an error unless it leads in `epoch`; none leads in 0. Needs
+    /// CLUSTER_ACTION.
     pub async fn fetch_in(&mut self, epoch: i32) -> Result<FetchResponse, PeerError> {
         self.fetch_as_no_replica(None, epoch).await
     }
@@ -191,7 +192,7 @@ impl Connection {
         for _ in 0..2 {
             let keys = keys.iter().copied().map(StrBytes::from_static_str);
             let resource = DescribeConfigsResource::default()
-                .with_resource_type(NODE)
+                .with_resource_type(BROKER_RESOURCE)
                 .with_resource_name(StrBytes::from_string(node.to_string()))
                 .with_configuration_keys(Some(keys.collect()));
             let request = m::DescribeConfigsRequest::default().with_resources(vec![resource]);

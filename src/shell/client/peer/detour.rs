@@ -12,11 +12,12 @@ use super::errors::PeerError;
 use super::shared::PeerSettings;
 use crate::config::HostPort;
 
-/// A connection to `node`: through an entrance if it leads there, else the result of `direct`,
-/// which connects to `advertised`.
+/// Connects to the leader `node`. Uses one of [`PeerSettings::entrances`], the addresses that the
+/// operator gave, if `node` responds there as the leader. Otherwise uses `direct`, which connects
+/// to `advertised`.
 ///
-/// The entrances have half of the time for themselves, because an advertised address such as
-/// `localhost:9093` can be another process here.
+/// `direct` starts only after half of the request timeout, or when no entrance works, because an
+/// advertised address such as `localhost:9093` can belong to another process on this machine.
 pub(super) async fn connect<T>(
     settings: &PeerSettings,
     (node, advertised): (NodeId, &HostPort),

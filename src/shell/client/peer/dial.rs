@@ -67,8 +67,8 @@ pub(in crate::client) async fn connect(
     Err(PeerError::new(fault, text).at(CallStep::Connect))
 }
 
-/// The kernel's probes show that the link of an idle connection has failed, and keep a firewall
-/// from forgetting the connection.
+/// Enables TCP keepalive and TCP_NODELAY. Keepalive detects a failed link of an idle connection,
+/// and keeps a firewall from forgetting the connection.
 fn configure(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_tcp_keepidle(stream, PROBE_PAUSE)?;
     sockopt::set_tcp_keepintvl(stream, PROBE_PAUSE)?;
@@ -84,8 +84,8 @@ pub(super) struct Ready {
     pub(super) renew_at: Option<Instant>,
 }
 
-/// Connects, and does the TLS handshake and the login. Errors of these two are never `Closed`,
-/// because the other process runs.
+/// Connects, and does the TLS handshake and the SASL authentication. An error of the last two is
+/// never [`CallFault::Closed`], because the other process is evidently running.
 pub(super) async fn open(
     (host, addresses): (&str, &[SocketAddr]),
     outgoing: &Outgoing,

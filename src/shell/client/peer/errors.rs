@@ -164,7 +164,7 @@ pub(super) fn fault_of(error: &io::Error) -> CallFault {
 /// The text of an error for the log.
 pub(super) fn text_of(error: &io::Error) -> String {
     match error.kind() {
-        // As TLS reports a close without a final message.
+        // TLS reports this kind if the peer closes the connection without a close_notify.
         io::ErrorKind::UnexpectedEof => "the other side closed the connection".to_owned(),
         _ => Tls::explain(error).unwrap_or_else(|| error.to_string()),
     }

@@ -108,7 +108,7 @@ pub(super) async fn mechanisms(
         stream,
         correlation: 0,
     };
-    // The response lists them whether or not it accepts this one.
+    // The response lists the offered mechanisms even if PLAIN is not among them.
     Ok(calls.handshake("PLAIN").await?.1)
 }
 

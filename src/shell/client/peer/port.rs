@@ -80,7 +80,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
                 symptom: None,
             });
         }
-        // Silence says nothing against the certificate or the login.
+        // A timeout is reported as a failed request, since it proves no TLS or SASL problem.
         Err(error) if error.is_unserved => Err(error.at(CallStep::Request)),
         Err(error) => Err(error),
     };
@@ -165,7 +165,7 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
     mismatch.unwrap_or_else(|| with_remedy(error, outgoing))
 }
 
-fn change(own: &Outgoing, what: &str, setting: &str) -> String {
+fn advice(own: &Outgoing, what: &str, setting: &str) -> String {
     format!("this port {what}: set {setting} in {}", own.names.place)
 }
 
@@ -221,12 +221,13 @@ impl Port {
             Service::Unknown if own.tls.is_some() => None,
             Service::Unknown => {
                 let fix = own.names.protocol("SSL or SASL_SSL");
-                Some(change(own, "speaks TLS", &fix))
+                Some(advice(own, "speaks TLS", &fix))
             }
         }
     }
 
-    /// Like [`Self::mismatch`], for a listener of the right kind that offers these SASL mechanisms.
+    /// Why the client's TLS or SASL config does not fit a Kafka listener with the SASL mechanisms
+    /// `offered`, and what to change. `None` if the config fits.
     fn login_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
         let protocol = protocol_with(self.has_tls, !offered.is_empty());
         let mut fix = own.names.protocol(protocol.name());
@@ -243,7 +244,7 @@ impl Port {
                 format!("does not offer {}", login.mechanism())
             }
         };
-        Some(change(own, &problem, &fix))
+        Some(advice(own, &problem, &fix))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::wire::raft::client_requests::REGISTER_CONTROLLER;
 use crate::wire::raft::client_responses::decode;
 
 /// The time limit for connecting and for the response, which waits for the commit.
-const TIME_MAX: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Connects, registers, and closes the connection.
 pub(super) async fn register(
@@ -25,7 +25,7 @@ pub(super) async fn register(
     registration: &Registration,
 ) -> Result<ErrorCode, PeerError> {
     let settings = PeerSettings {
-        request_timeout: TIME_MAX,
+        request_timeout: TIMEOUT,
         ..shared.settings.clone()
     };
     let registered = async {
@@ -44,7 +44,7 @@ pub(super) async fn register(
             .await
     };
 
-    let (version, body) = in_time(Instant::now() + TIME_MAX, registered).await?;
+    let (version, body) = in_time(Instant::now() + TIMEOUT, registered).await?;
     let PeerAnswer::Registered(code, text) = decode(REGISTER_CONTROLLER, version, body)? else {
         return Err(other_api());
     };

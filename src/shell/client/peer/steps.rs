@@ -1,5 +1,5 @@
-//! Opening a connection takes a dozen round trips. Each step has the whole timeout, so that only
-//! silence ends the attempt, and no long link does.
+//! Opening a connection takes a dozen round trips. Each step has the whole timeout, so that a peer
+//! that does not respond ends the attempt, but high network latency does not.
 
 use std::time::Duration;
 

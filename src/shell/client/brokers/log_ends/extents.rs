@@ -1,8 +1,8 @@
 //! Reads the logs of one batch of partitions.
 //!
-//! Two ListOffsets give the start and the end of each log. For the partitions with questions, a few
-//! Fetch requests follow, which return no messages. Retention takes a ListOffsets, and the sizes a
-//! DescribeLogDirs.
+//! Two ListOffsets requests give the start and the end of each log. If a partition has
+//! [`Questions`], a few Fetch requests follow, which return no messages. The first retained offset
+//! takes another ListOffsets, and the sizes take a DescribeLogDirs.
 
 use kraftd_core::types::cleanup::Cleanup;
 use kraftd_core::types::log_end::{
@@ -20,8 +20,8 @@ use crate::wire::shapes;
 
 type Results = Vec<Result<LogEnd, NoLogEnd>>;
 
-/// One edge of each log of a batch, in one round trip. Needs only DESCRIBE, and checks the leader
-/// epochs, but not the topic ids.
+/// Queries the offset `edge`, such as the log start or end, of each partition in one round trip.
+/// Needs only DESCRIBE, and checks the leader epochs, but not the topic ids.
 async fn list_offsets(
     connection: &mut Connection,
     batch: &[QueriedPartition],
@@ -78,7 +78,7 @@ pub(in crate::client) async fn read(
 
     let defaults = broker.defaults().await?;
     read_sizes(&mut broker.connection, &mut readings, defaults).await?;
-    // A broker reads no further request for a while after it has throttled one.
+    // The Fetch requests come last: after throttling one, a broker reads no request for a while.
     read_retention(&mut broker.connection, &mut readings, defaults).await?;
     read_epochs(&mut broker.connection, &mut readings).await?;
 

@@ -1,4 +1,4 @@
-//! Asks an unchanged broker about the logs of its replicas, once the broker has proven its id.
+//! Asks an unmodified Kafka broker about the logs of its replicas, once it has proven its id.
 
 mod batches;
 mod extents;

@@ -79,8 +79,8 @@ impl Search {
             Some(fetched) if fetched.epoch > requested || fetched.log_start >= end => {
                 return UNAVAILABLE;
             }
-            // A broker repeats any epoch below its first one. So without the epochs of its
-            // records, it confirms 0, and 1 as well.
+            // For an epoch below its first one, a broker echoes the requested epoch. So a result of
+            // 0 is checked with a request for 1. An echo of that means that the epochs are unknown.
             Some(fetched) if self.has_converged() && fetched.epoch > 0 => return UNAVAILABLE,
             _ if self.has_converged() => return done(Some(0)),
             Some(fetched) if fetched.end >= end => {
