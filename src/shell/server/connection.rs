@@ -168,7 +168,7 @@ pub(crate) async fn serve<S: Service>(
     };
 
     let write = send_responses(&mut writer, responses, limits, &pipeline);
-    // `next_started` depends on this order.
+    // The request loop must be polled first, because `next_started` registers no waker.
     let closing = match tokio::try_join!(biased; requests.run(stop), write) {
         Ok((closing, ())) | Err(closing) => closing,
     };
@@ -244,7 +244,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         let slots = if self.blocks_next { IN_FLIGHT_MAX } else { 1 };
         let mut turn = pin!(self.pipeline.slots.acquire_many(slots));
 
-        // A fetch waits for 500 ms, but the end of its broker must be noticed at once.
+        // A fetch can wait for 500 ms, but a broker that closes its connection must be noticed at
+        // once, for the crash detection.
         let watches_for_close = self.peer.link.is_some() && self.buffer.is_empty();
         if watches_for_close {
             self.buffer.reserve(READ_BYTES_MIN);
@@ -451,7 +452,8 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         memory: &Reservation,
     ) -> Result<OwnedSemaphorePermit, Closing> {
         let budget = &self.limits.budget;
-        // The response of the work before this one may need the memory that this request holds.
+        // An earlier request may need this request's memory for its response. So this request can
+        // be evicted while it waits for its turn.
         let holds = memory.bytes() > FREE_BYTES;
         let stall = holds.then(|| budget.stall(Stalled::Request));
 
@@ -526,8 +528,9 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     }
 }
 
-/// Receives without a waker: the same task polls the sender just before. A task that wakes itself
-/// makes the runtime wake another thread, for every request.
+/// Receives the next started request without registering a waker. That works because the same task
+/// polls the request loop just before. A task that wakes itself would make the runtime wake another
+/// thread, for every request.
 async fn next_started<'a>(started: &mut UnboundedReceiver<Started<'a>>) -> Option<Started<'a>> {
     poll_fn(|_| match started.try_recv() {
         Err(TryRecvError::Empty) => Poll::Pending,

@@ -28,7 +28,7 @@ pub(crate) const HANDSHAKE_KEY: i16 = 17;
 /// The API key of SaslAuthenticate.
 pub(crate) const AUTHENTICATE_KEY: i16 = 36;
 /// The shortest time between two re-authentications of a connection, as in Java.
-const AGAIN_MIN: Duration = Duration::from_secs(1);
+const REAUTH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// The SASL settings of a listener.
 pub(crate) struct SaslListener {
@@ -161,7 +161,9 @@ impl LoginState {
     /// Starts a login, or a repeated one on a connection whose session expires.
     pub(crate) fn handshake(&mut self, mechanism: &str, version: i16) -> Handshake {
         if let Some(session) = &self.session {
-            let too_soon = self.repeated.is_some_and(|last| last.elapsed() < AGAIN_MIN);
+            let too_soon = self
+                .repeated
+                .is_some_and(|last| last.elapsed() < REAUTH_INTERVAL_MIN);
             if session.ends.is_none() || too_soon || self.in_exchange() {
                 return Handshake::NotNow;
             }
@@ -203,8 +205,8 @@ impl LoginState {
                 Some(session) if session.principal != login.principal => Ok(Outcome::Failed {
                     message: format!(
                         "Cannot change principals during re-authentication from {}: {}",
-                        dotted(&session.principal),
-                        dotted(&login.principal)
+                        java_name(&session.principal),
+                        java_name(&login.principal)
                     ),
                     reason: format!(
                         "{} tried to re-authenticate as {}",
@@ -256,7 +258,7 @@ impl LoginState {
 }
 
 /// Formats a principal as Java does in its messages about re-authentication.
-fn dotted(principal: &Principal) -> String {
+fn java_name(principal: &Principal) -> String {
     format!("{}.{}", principal.kind, principal.name)
 }
 

@@ -1,5 +1,6 @@
-//! The record of refused clients, for the whole process. Strangers fill it, so its size is fixed,
-//! and each stage has its own share: failed logins cannot displace a refused broker.
+//! The refused connections and requests of the whole process. Any client can add entries, so the
+//! size is fixed. Each [`Stage`] has its own share, so that failed authentications cannot displace
+//! a refused broker registration.
 
 use std::cmp::Reverse;
 use std::sync::{LazyLock, Mutex, MutexGuard};
@@ -11,9 +12,9 @@ use tokio::time::Instant;
 
 use crate::lock;
 
-/// The most series of refusals that are kept for each stage.
+/// The most series that are kept for each stage. A series counts the repeats of one [`Attempt`].
 const SERIES_MAX: usize = 64;
-const REPORTED_MAX: usize = 4;
+const REPORTED_SERIES_MAX: usize = 4;
 const NAME_BYTES_MAX: usize = 120;
 const REASON_BYTES_MAX: usize = 400;
 /// A series is reported from this many refusals on. If it names a node, one is enough, because a
@@ -24,7 +25,7 @@ const REPEATS_MIN: u64 = 3;
 const PAUSE: Duration = Duration::from_secs(10);
 /// How long a series is kept after its last refusal, if it has outlasted its grace period or is
 /// about administrative requests. An operator often looks only after the client has given up.
-const KEPT: Duration = Duration::from_secs(600);
+const RETENTION: Duration = Duration::from_secs(600);
 
 pub fn refusals() -> MutexGuard<'static, Refusals> {
     static ALL: LazyLock<Mutex<Refusals>> = LazyLock::new(Mutex::default);
@@ -59,7 +60,7 @@ impl Series {
     fn is_kept(&self, now: Instant) -> bool {
         // An application can pause for minutes between two requests.
         let lasts = self.is_past_grace() || self.attempt.stage == Stage::Request;
-        now - self.last <= if lasts { KEPT } else { PAUSE }
+        now - self.last <= if lasts { RETENTION } else { PAUSE }
     }
 
     fn is_notable(&self) -> bool {
@@ -100,7 +101,8 @@ fn shorten(text: &str, bytes_max: usize) -> String {
 }
 
 impl Refusals {
-    /// Returns true if the attempt begins a series and displaces none. That limits log lines.
+    /// Records a refusal. Returns true if it begins a new series and displaces none; callers log
+    /// only then, which limits the log lines.
     pub(super) fn add(&mut self, mut attempt: Attempt, grace: Duration, now: Instant) -> bool {
         attempt.principal = shorten(&attempt.principal, NAME_BYTES_MAX);
         attempt.reason = shorten(&attempt.reason, REASON_BYTES_MAX);
@@ -158,7 +160,7 @@ impl Refusals {
 
             let mut rest = share.rest.clone();
             for (rank, series) in share.series.iter().enumerate() {
-                if series.is_notable() && rank < REPORTED_MAX {
+                if series.is_notable() && rank < REPORTED_SERIES_MAX {
                     refusals.push(refusal(series, false));
                 } else {
                     series.clone().add_to(&mut rest);
@@ -205,8 +207,8 @@ mod tests {
             assert_eq!(all.add(attempt("a", None), Duration::ZERO, start), is_first);
         }
         assert_eq!(shown(&mut all, start + PAUSE), [(3, true, false)]);
-        assert_eq!(shown(&mut all, start + KEPT), [(3, false, false)]);
-        assert_eq!(shown(&mut all, start + KEPT + SECOND), []);
+        assert_eq!(shown(&mut all, start + RETENTION), [(3, false, false)]);
+        assert_eq!(shown(&mut all, start + RETENTION + SECOND), []);
     }
 
     #[test]

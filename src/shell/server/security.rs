@@ -77,7 +77,7 @@ pub fn load(
         }
     }
 
-    // One entry serves both directions, so its findings come twice.
+    // One JAAS entry serves incoming and outgoing connections, so its findings appear twice.
     let mut distinct: Vec<Finding> = Vec::new();
     for finding in findings {
         if !distinct.contains(&finding) {

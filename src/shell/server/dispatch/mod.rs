@@ -133,7 +133,7 @@ impl Service for Dispatch {
             decoded += envelope::inner_bytes(&body);
         }
 
-        // Requests of a login have no long lists.
+        // The requests that are allowed before authentication have no long lists.
         if peer.must_log_in() && 2 * decoded > FREE_BYTES {
             return Err(garbage(format!(
                 "{} has too many items for a request before authentication",
@@ -174,7 +174,7 @@ impl Service for Dispatch {
             }
         };
 
-        // Java's clients log in with an empty one.
+        // Java's clients send an empty client id while they authenticate.
         peer.client.client_id = request.client_id.clone().filter(|id| !id.is_empty());
         let api = request.api;
         let version = request.version;
@@ -261,8 +261,9 @@ fn decode(
     Ok((responder, call))
 }
 
-/// The first item of each list of a request with too many items. Java's clients report the other
-/// items as missing in the response, with two exceptions, where they would wait forever.
+/// Reduces a request with too many items to the first item of each list, for its rejection. Java's
+/// clients report the other items as missing in the response. For the two APIs below they would
+/// wait forever instead, so those requests are changed further.
 fn first_items(api: &Api, body: &[u8], version: i16) -> anyhow::Result<CheckedBody> {
     let check = |body: Bytes| api.shape.check_body(&body, version, usize::MAX);
     let first = check(api.shape.first_items(body, version)?.into())?;
@@ -363,7 +364,7 @@ impl Dispatch {
                 let error = ApiError::new(ErrorCode::PolicyViolation, text);
                 return Response::Ready(responder.reject(&error));
             }
-            // No such request is forwardable.
+            // Only an envelope could bring a local request here, and none of them is forwardable.
             Call::Local(_) => {
                 return Response::Ready(responder.reject(&ErrorCode::InvalidRequest.into()));
             }

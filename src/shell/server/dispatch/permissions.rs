@@ -15,8 +15,9 @@ use crate::wire::call::RequestMeta;
 /// Checks the permission on the cluster that `api` needs.
 ///
 /// # Errors
-/// `CLUSTER_AUTHORIZATION_FAILED`; `UNKNOWN_SERVER_ERROR`, which peers retry, while the entries are
-/// not current: Java's voters exit on the first.
+/// `CLUSTER_AUTHORIZATION_FAILED` if the ACLs deny the request. While the ACLs are not current, the
+/// error is `UNKNOWN_SERVER_ERROR` instead: peers retry after that, but Java's voters exit after an
+/// authorization failure.
 pub(crate) fn check(
     api: &Api,
     meta: &RequestMeta<'_>,

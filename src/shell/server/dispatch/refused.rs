@@ -1,4 +1,4 @@
-//! Finds the refusals among requests and responses, and adds them to the record.
+//! Finds denied and failed requests, and records them in [`refusals`] for the diagnosis.
 
 use std::iter::once;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::wire::call::RequestMeta;
 const REQUEST_GRACE: Duration = Duration::from_secs(5);
 /// The errors that clients expect, and that are not recorded as failures. Denials have their own
 /// series.
-const USUAL: [ErrorCode; 9] = [
+const EXPECTED: [ErrorCode; 9] = [
     ErrorCode::None,
     ErrorCode::TopicAlreadyExists,
     ErrorCode::UnknownTopicOrPartition,
@@ -52,7 +52,7 @@ pub(super) fn denied(context: &Context, operation: Operation, resource: &str) {
         return;
     }
 
-    // The client id of a node is its id, for fetches with a prefix.
+    // A node's client id is its node id, with the prefix `raft-client-` for raft requests.
     let node = if operation == Operation::ClusterAction {
         let id = context.client_id.trim_start_matches("raft-client-");
         id.parse().ok().map(NodeId)
@@ -88,13 +88,13 @@ fn check_items<'a>(
     }
 }
 
-/// Records the first item of a response that a rule has refused. Only messages about topics and
-/// features are kept: that of a setting or a user can repeat a secret.
+/// Records the first item of a response that has an unexpected error. The error message is kept
+/// only for topics and features, because one about a config or a user can repeat a secret.
 fn check_failures(context: &Context, reply: &Reply) {
     macro_rules! first {
         ($items:expr, $item:ident => $name:expr, $message:expr) => {
             $items
-                .find(|item| !USUAL.contains(&ErrorCode::of(item.error_code)))
+                .find(|item| !EXPECTED.contains(&ErrorCode::of(item.error_code)))
                 .map(|$item| ($item.error_code, $name, $message))
         };
     }

@@ -117,7 +117,7 @@ async fn reserve_fetched(mut answer: Answer, budget: &Budget) -> (Answer, Reserv
     }
 
     response.drop_payload(FREE_BYTES);
-    // Also evicts clients without progress, so that the next fetch succeeds.
+    // Waiting for the memory evicts clients that make no progress, so that the next fetch succeeds.
     let _ = timeout(FETCH_WAIT, budget.grow(&mut Reservation::default(), bytes)).await;
     (answer, Reservation::default())
 }
