@@ -135,7 +135,10 @@ requests! {
 
 /// The header versions of a request and its response.
 pub(crate) fn headers(key: i16, version: i16) -> (i16, i16) {
-    let api = ApiKey::try_from(key).expect("a key of Kafka");
+    let Ok(api) = ApiKey::try_from(key) else {
+        // An invalid envelope can have a key that Kafka lacks.
+        return (2, 1);
+    };
     (
         api.request_header_version(version),
         api.response_header_version(version),
