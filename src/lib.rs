@@ -1,6 +1,6 @@
 //! The program `kraftd`: a KRaft controller and metadata observer for Apache Kafka.
 //!
-//! Each folder of `src` is one part, and imports only parts below it in this table. The last three
+//! Each folder of `src` is one part, and imports only parts below it in this table. The last four
 //! are crates of their own.
 //!
 //! | part | has |
@@ -10,6 +10,7 @@
 //! | [`observer`] | reads and shows a cluster: history, HTTP, metrics, the page, and its clients |
 //! | [`kraftd_diagnosis`] | turns facts into findings and fixes, without IO |
 //! | [`kraftd_shell`] | the controller's files, sockets and authentication |
+//! | [`kraftd_common`] | the types that the shell and the diagnosis share |
 //! | [`kraftd_core`] | the controller's decisions: Raft, the image and the rules, without IO |
 //!
 //! Controllers also serve their metrics and their page through [`observer`]. The process of

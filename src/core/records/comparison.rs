@@ -1,5 +1,5 @@
-//! How the comparison before a doubtful election has ended: a tagged field of the NoOpRecord before
-//! the election. Java's nodes and tools ignore the field.
+//! How the comparison of the replicas before an election has ended: a tagged field of the
+//! NoOpRecord before the election. Java's nodes and tools ignore the field.
 
 use std::fmt;
 

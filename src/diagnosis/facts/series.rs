@@ -166,7 +166,7 @@ impl Series {
         }
 
         self.end_offset = end;
-        let period = self.period.get_or_insert(Period::at(time));
+        let period = self.period.get_or_insert_with(|| Period::at(time));
         period.until = period.until.max(time);
         period.until
     }
