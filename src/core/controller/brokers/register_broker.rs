@@ -232,19 +232,21 @@ fn check_directories(
         return Err(invalid_registration("Duplicate directory ID in request"));
     }
 
-    let other_brokers = view
+    // Only the requested directories go into the map: sorting those of all brokers would take
+    // longer than the rest of the registration.
+    let mut directory_owners = BTreeMap::new();
+    for broker in view
         .image
         .brokers()
         .values()
-        .filter(|broker| broker.id != id);
-    let directory_owners: BTreeMap<Uuid, NodeId> = other_brokers
-        .flat_map(|broker| {
-            broker
-                .directories
-                .iter()
-                .map(|directory| (*directory, broker.id))
-        })
-        .collect();
+        .filter(|broker| broker.id != id)
+    {
+        let taken = broker
+            .directories
+            .iter()
+            .filter(|directory| directories.contains(directory));
+        directory_owners.extend(taken.map(|directory| (*directory, broker.id)));
+    }
     for directory in &request.log_dirs {
         if let Some(owner) = directory_owners.get(directory) {
             let directory = base64url(*directory);
