@@ -191,6 +191,16 @@ impl Image {
         &self.brokers
     }
 
+    /// Removes the entries of the brokers that are not registered.
+    pub(crate) fn retain_registered<V>(&self, by_broker: &mut BTreeMap<NodeId, V>) {
+        // Both maps are sorted, and one pass is much quicker than a lookup for each entry.
+        let mut registered = self.brokers.keys().peekable();
+        by_broker.retain(|id, _| {
+            while registered.next_if(|other| *other < id).is_some() {}
+            registered.peek() == Some(&id)
+        });
+    }
+
     /// The registration of a broker, if it has one.
     #[must_use]
     pub fn broker(&self, id: NodeId) -> Option<&Broker> {

@@ -175,10 +175,8 @@ impl BrokerLogQueries {
         let current_epoch = |id| view.image.broker(id).map(|broker| broker.epoch);
         self.brokers
             .retain(|id, state| current_epoch(*id) == Some(state.epoch));
-        self.starting_until
-            .retain(|id, _| current_epoch(*id).is_some());
-        self.unfenced_periods
-            .retain(|id, _| current_epoch(*id).is_some());
+        view.image.retain_registered(&mut self.starting_until);
+        view.image.retain_registered(&mut self.unfenced_periods);
     }
 
     pub(super) fn unfenced_period(&self, id: NodeId) -> UnfencedPeriod {

@@ -332,3 +332,14 @@ fn zookeeper_migration_state_is_left_out_of_snapshots() {
         ReplayFault::InvalidValue { value: 4, .. }
     ));
 }
+
+#[test]
+fn only_the_entries_of_registered_brokers_are_retained() {
+    let registrations = [2, 3, 5, 8].map(|id| register(id, 1).into());
+    let image = replayed(&Image::default(), registrations);
+    let mut by_broker = BTreeMap::from([1, 2, 4, 5, 6, 8, 9].map(|id| (NodeId(id), ())));
+
+    image.retain_registered(&mut by_broker);
+
+    assert!(by_broker.into_keys().eq([2, 5, 8].map(NodeId)));
+}

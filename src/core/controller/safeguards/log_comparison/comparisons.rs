@@ -173,9 +173,8 @@ impl LogComparisons {
         was_clean_shutdown: bool,
     ) {
         let history = Arc::make_mut(&mut self.history);
-        let is_registered = |id: &NodeId| view.image.broker(*id).is_some();
-        history.suspect_shutdowns.retain(|id, _| is_registered(id));
-        history.refused_in_epoch.retain(|id, _| is_registered(id));
+        view.image.retain_registered(&mut history.suspect_shutdowns);
+        view.image.retain_registered(&mut history.refused_in_epoch);
         self.leaderless_scan_positions
             .retain(|id, _| history.suspect_shutdowns.contains_key(id));
         self.access.retain_registered(view);
