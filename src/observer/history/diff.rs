@@ -137,7 +137,8 @@ impl Changes<'_> {
             sink(self.config(config, &diff))?;
         }
         for quota in &diff.quotas {
-            let (entity, key) = (quota.key.entity.clone(), quota.key.key.to_owned());
+            let entity = quota.key.entity.clone();
+            let key = quota.key.key.to_owned();
             sink(Change::Quota(entity, key, Pair::of(quota, identity)))?;
         }
         if let Some(next_id) = &diff.next_producer_id {

@@ -63,7 +63,8 @@ impl Probe {
         runtime.shutdown_background();
 
         let response = response?;
-        let (url, status) = (&self.url, response.status);
+        let url = &self.url;
+        let status = response.status;
         let body = serde_json::from_slice::<Value>(&response.body).ok();
         body.filter(|body| body.get("reason").is_some())
             .with_context(|| format!("{url}: the response ({status}) is not a health check"))

@@ -132,7 +132,8 @@ fn provenance(provenance: Provenance) -> String {
     if provenance.offset < Offset::ZERO {
         return "empty log".to_owned();
     }
-    let (offset, epoch) = (provenance.offset, provenance.epoch);
+    let offset = provenance.offset;
+    let epoch = provenance.epoch;
     let time = iso_time(provenance.time);
     let mut text = format!("after offset {offset}, epoch {epoch}, {time}");
     if let Some(known) = provenance.committed.filter(|known| *known < offset) {

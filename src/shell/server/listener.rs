@@ -200,7 +200,8 @@ async fn take_slot(
         return slot;
     }
     if full.allows(Instant::now()) {
-        let (name, reason) = (&bound.name, describe_full());
+        let name = &bound.name;
+        let reason = describe_full();
         tracing::warn!("Listener {name} accepts no more connections: {reason}");
     }
     slots.take().await

@@ -211,7 +211,8 @@ async fn run_listener(
         }
     }
 
-    let (name, address) = (&bound.name, bound.address);
+    let name = &bound.name;
+    let address = bound.address;
     tracing::info!("Listener {name} accepts connections on {address}");
     listener::run(bound, shared, stop).await;
 }

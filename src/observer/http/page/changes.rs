@@ -247,7 +247,9 @@ pub(super) fn until_now(page: &Page<'_>) -> Markup {
     let mut total = 0;
     let compared = before.changes_to(&now).each(&mut |change| {
         let row = || {
-            let (verb, kind, path) = (change.verb(), change.kind(), change.path());
+            let verb = change.verb();
+            let kind = change.kind();
+            let path = change.path();
             format!("{verb} {kind} {} {path}", Sentence::of(&change))
         };
         if !is_noise(&change) && page.finds(row) {

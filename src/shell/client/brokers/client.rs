@@ -88,7 +88,8 @@ impl BrokerClient {
         to: &Recipient,
         response_bytes_max: usize,
     ) -> Result<Identified, FailedQuery> {
-        let (settings, address) = (&self.settings, &to.address);
+        let settings = &self.settings;
+        let address = &to.address;
         let deadline = Instant::now() + settings.request_timeout;
 
         let opened = Connection::open_limited(settings, address, response_bytes_max);

@@ -151,7 +151,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
             _ => of_handshake(&error, text_of(&error)),
         };
 
-        let (key, header_version) = (api as i16, api.request_header_version(version));
+        let key = api as i16;
+        let header_version = api.request_header_version(version);
         let body = |version, out: &mut BytesMut| put(request, version, out);
         let frame = request_frame((key, version), header_version, self.correlation, None, body);
         let frame = frame.map_err(|_| silent("a token is too long"))?;

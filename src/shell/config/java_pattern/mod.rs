@@ -273,12 +273,14 @@ impl Translator {
         add(start, end);
 
         if self.modes.ignores_case {
-            let (first, last) = (start.max('A'), end.min('Z'));
+            let first = start.max('A');
+            let last = end.min('Z');
             if first <= last {
                 add(first.to_ascii_lowercase(), last.to_ascii_lowercase());
             }
 
-            let (first, last) = (start.max('a'), end.min('z'));
+            let first = start.max('a');
+            let last = end.min('z');
             if first <= last {
                 add(first.to_ascii_uppercase(), last.to_ascii_uppercase());
             }

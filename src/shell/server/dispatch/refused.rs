@@ -174,7 +174,8 @@ fn check_cluster_id(meta: &RequestMeta<'_>, request: &raft::Request) {
     let attempt = attempt(&meta.context, Stage::Fetch, Some(node), reason);
     if refusals().add(attempt.clone(), Duration::ZERO, Instant::now()) {
         let api = meta.context.api_name;
-        let (address, reason) = (attempt.address, attempt.reason);
+        let address = attempt.address;
+        let reason = attempt.reason;
         tracing::warn!("Refused {api} of node {node} at {address}: {reason}");
     }
 }
