@@ -8,6 +8,7 @@ use super::outages;
 use super::table::{Check, CheckTrait};
 use crate::facts::subject::Subject;
 use crate::finding::{Finding, Severity};
+use crate::remedies::{Action, Remedy};
 
 /// Makes each observed cause as severe as the worst finding about its brokers, so that the cause is
 /// listed first. Then replaces each suggested action that contradicts an observation, such as
@@ -44,10 +45,25 @@ fn link_cause_to_problems(subject: &Subject<'_>, findings: &mut [Finding], cause
         cause.severity = cause.severity.min(other.severity);
         if cause.check.has_trait(CheckTrait::Explains) && only_guesses_cause(subject, other) {
             other.advice = format!("Fix the cause ({}) first, then check again.", cause.check);
-            other.remedies.clone_from(&cause.remedies);
+            other.remedies = remedies_with_cause(&cause, other);
         }
     }
     findings[cause_index].severity = cause.severity;
+}
+
+/// The remedies of a `problem` that `cause` explains: those of the cause. `replication-broken` does
+/// not know which brokers are at fault, and suggests only the first one, which may be healthy. So
+/// beside that cause, the problem keeps its own brokers to inspect.
+fn remedies_with_cause(cause: &Finding, problem: &Finding) -> Vec<Remedy> {
+    let mut remedies = cause.remedies.clone();
+    if cause.check == Check::ReplicationBroken {
+        let is_further_inspection = |remedy: &&Remedy| {
+            matches!(remedy.action, Action::Inspect(_)) && !cause.remedies.contains(remedy)
+        };
+        let inspections = problem.remedies.iter().filter(is_further_inspection);
+        remedies.extend(inspections.cloned());
+    }
+    remedies
 }
 
 /// Whether the finding only infers its cause. That includes the finding for a sick broker, unless

@@ -8,6 +8,7 @@ use kraftd_core::types::{Diagnosis, Instant};
 
 use super::stop::{cluster, question};
 use super::*;
+use crate::remedies::Action;
 
 /// Brokers 1, 2 and 3 lead the topics a, b and c.
 fn three() -> Cluster {
@@ -70,6 +71,21 @@ fn each_verdict_has_its_partitions_and_its_cure() {
         let severity = cluster.verdict(Scope::Topic("c")).severity;
         assert_eq!(severity == Severity::Healthy, illness != Hung);
     }
+}
+
+/// Brokers 2 and 3 are unreachable, so the healthy broker 1 replicates nothing either.
+#[test]
+fn stall_on_every_broker_keeps_the_leaders_to_inspect() {
+    let cluster = three()
+        .with(1, Unknown, &[2, 3])
+        .with(2, Unknown, &[3])
+        .with(3, Unknown, &[2]);
+    let verdict = cluster.verdict(Scope::Cluster);
+    let mut problems = verdict.problems();
+    let of_healthy_broker = problems.find(|it| it.brokers == [1]).unwrap();
+    assert!(of_healthy_broker.advice.contains("replication-broken"));
+    let inspections = [1, 2, 3].map(|id| Action::Inspect(id).into());
+    assert_eq!(of_healthy_broker.remedies, inspections);
 }
 
 #[test]
