@@ -200,6 +200,23 @@ fn coordinator_has_failed_only_if_its_refusal_lasts() {
 }
 
 #[test]
+fn failure_of_a_coordinator_ends_soon_after_its_refusal() {
+    let model = Model {
+        group: |second, _| (second < 15).then_some(ErrorCode::NotCoordinator),
+        ..CALM
+    };
+    let outage_from = |outage_ends| {
+        Model {
+            outage_ends,
+            ..model
+        }
+        .first_outage()
+    };
+    assert_eq!(outage_from(12), Some((12, Check::CoordinatorFailed)));
+    assert_eq!(outage_from(18), None);
+}
+
+#[test]
 fn refusal_in_an_added_partition_is_no_failure_of_the_coordinator() {
     let model = Model {
         group: |_, index| (index == 2).then_some(ErrorCode::NotCoordinator),

@@ -20,7 +20,7 @@ use crate::facts::layout::CONSUMER_OFFSETS_TOPIC;
 use crate::facts::readings::Stall;
 
 const QUERY_INTERVAL_MS: u64 = 30_000;
-/// The interval between queries while a broker returns NOT_COORDINATOR.
+/// The interval between queries while a broker returns NOT_COORDINATOR, or is reported as stalled.
 const NOT_COORDINATOR_INTERVAL_MS: u64 = 2_000;
 /// For how long a new leader may return NOT_COORDINATOR before it is reported as stalled.
 const NOT_COORDINATOR_MS_MAX: u64 = 10_000;
@@ -90,6 +90,11 @@ impl CoordinatorGauge {
     fn has_possible_stall(&self) -> bool {
         let mut errors = self.errors.value().into_iter().flat_map(BTreeMap::values);
         errors.any(|error| error.code == ErrorCode::NotCoordinator && !error.is_overdue())
+    }
+
+    fn has_reported_stall(&self) -> bool {
+        let mut errors = self.errors.value().into_iter().flat_map(BTreeMap::values);
+        errors.any(CoordinatorError::is_overdue)
     }
 
     /// Builds the error state of the probed partition from the response's `code`, including how
@@ -166,7 +171,8 @@ impl Gauge for CoordinatorGauge {
         });
         self.errors = Fact::from(errors);
 
-        let period_ms = if !self.has_possible_stall() {
+        // A reported stall is queried often too, so that its finding ends when the stall does.
+        let period_ms = if !self.has_possible_stall() && !self.has_reported_stall() {
             QUERY_INTERVAL_MS
         } else if context.options.pace == Pace::Quick {
             NOT_COORDINATOR_INTERVAL_MS / 2
