@@ -12,17 +12,17 @@ x-controller: &controller
 
 services:
   kraftd-1:
-    image: kraftd:0.8.0
+    image: kraftd:0.9.0
     hostname: kraftd-1
     environment: {<<: *controller, KAFKA_NODE_ID: 1}
     volumes: ["kraftd-1:/var/lib/kafka/data"]
   kraftd-2:
-    image: kraftd:0.8.0
+    image: kraftd:0.9.0
     hostname: kraftd-2
     environment: {<<: *controller, KAFKA_NODE_ID: 2}
     volumes: ["kraftd-2:/var/lib/kafka/data"]
   kraftd-3:
-    image: kraftd:0.8.0
+    image: kraftd:0.9.0
     hostname: kraftd-3
     environment: {<<: *controller, KAFKA_NODE_ID: 3}
     volumes: ["kraftd-3:/var/lib/kafka/data"]
@@ -39,7 +39,7 @@ services:
     ports: ["127.0.0.1:9092:9092"]
     volumes: ["broker:/var/lib/kafka/data"]
   observer:
-    image: kraftd:0.8.0
+    image: kraftd:0.9.0
     command:
       - observe
       - --bootstrap-controller=kraftd-1:9093,kraftd-2:9093,kraftd-3:9093

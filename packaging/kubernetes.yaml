@@ -65,7 +65,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: observer
-          image: kraftd:0.8.0
+          image: kraftd:0.9.0
           args:
             - observe
             - "--bootstrap-controller=kraftd-0.$(DOMAIN):9093,\
@@ -134,7 +134,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: kraftd}
       containers:
         - name: kraftd
-          image: kraftd:0.8.0
+          image: kraftd:0.9.0
           env:
             - name: INDEX
               valueFrom:

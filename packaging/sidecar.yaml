@@ -13,7 +13,7 @@ spec:
           volumeMounts:
             - {name: kraftd-observer, mountPath: /var/lib/kraftd, readOnly: true}
         - name: kraftd-observer
-          image: kraftd:0.8.0
+          image: kraftd:0.9.0
           args:
             - observe
             - --source=/var/lib/kafka/data

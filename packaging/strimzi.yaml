@@ -20,7 +20,7 @@ spec:
     pod:
       volumes:
         - name: kraftd
-          image: {reference: "kraftd:0.8.0"}
+          image: {reference: "kraftd:0.9.0"}
     kafkaContainer:
       volumeMounts:
         - {name: kraftd, mountPath: /mnt/kraftd}
@@ -101,7 +101,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: observer
-          image: kraftd:0.8.0
+          image: kraftd:0.9.0
           args:
             - observe
             # All pods of the pool. Their numbers are the node ids in its `status.nodeIds`.
