@@ -25,6 +25,8 @@ OCI = "application/vnd.oci.image."
 DATA = "var/lib/kafka/data"
 NOTICES = "THIRD-PARTY-NOTICES"
 LICENCE_FILE = re.compile(r"(?i)(^|/)((un)?licen[cs]e|copying|copyright|notice)(?!.*\.(rs|c|h)$)")
+# For a crate without a licence file, the crate of the same repository that has the file.
+LICENCE_CARRIERS = {"mimalloc": "libmimalloc-sys"}
 CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
 COMPLETIONS = {
     "bash": "bash-completion/completions/kraftd",
@@ -125,11 +127,14 @@ def crate_licences(target, features):
     tree = run("cargo", "tree", *options, *edges, "--target", target)
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.M))
     metadata = run("cargo", "metadata", *options, "--format-version=1", "--filter-platform", target)
-    for crate in json.loads(metadata)["packages"]:
+    crates = json.loads(metadata)["packages"]
+    by_name = {crate["name"]: crate for crate in crates}
+    for crate in crates:
         if (crate["name"], crate["version"]) not in linked or crate["source"] is None:
             continue
         title = f"{crate['name']} {crate['version']} ({crate['license']})"
-        folder = Path(crate["manifest_path"]).parent
+        carrier = by_name.get(LICENCE_CARRIERS.get(crate["name"]), crate)
+        folder = Path(carrier["manifest_path"]).parent
         # Also in subfolders, where crates keep C code of other projects.
         names = [str(it.relative_to(folder)) for it in sorted(folder.rglob("*")) if it.is_file()]
         names = [it for it in names if LICENCE_FILE.search(it) or it == crate["license_file"]]
