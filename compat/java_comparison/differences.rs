@@ -68,11 +68,13 @@ fn broker_crashes_just_after_a_host_went_silent() {
     ]);
 }
 
+/// With only two replicas, kraftd would wait for the session timeout as Java does, because one
+/// replica would then acknowledge writes alone.
 #[runs::with_suite]
 #[rustfmt::skip]
 fn plain_crash_ends_sooner() {
     let [java, own] = play(1, NEWEST, &[
-        Start(&[A, B]), Create("a", &[A, B], &[]), Write, Seconds(3),
+        Start(ALL), Create("a", ALL, &[]), Write, Seconds(3),
         Crash(A),
         Expect("a", [Kept, Kept]),
     ]);
