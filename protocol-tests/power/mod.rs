@@ -13,6 +13,7 @@ mod commands;
 mod download;
 mod examiner;
 mod faults;
+mod held;
 mod laws;
 mod life;
 mod memory;

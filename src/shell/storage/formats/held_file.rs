@@ -50,16 +50,15 @@ pub(crate) fn read(dir: &Path) -> Result<Arc<[ProvenLoss]>> {
     )
 }
 
-/// Replaces the file durably, or deletes it if there are no proofs.
+/// Replaces the file durably, or deletes it if there are no proofs. The deletion becomes durable
+/// with `quorum-state`, which the store writes next into the same directory.
 pub(crate) fn write(dir: &Path, proofs: &[ProvenLoss]) -> Result<()> {
     let path = dir.join(HELD_FILE);
     if !proofs.is_empty() {
         return atomic::replace(&path, encode(proofs).as_bytes());
     }
 
-    // A file that returned after a power cut would hold its replicas again.
-    atomic::remove(&path)?;
-    atomic::sync_dir(dir)
+    atomic::remove(&path)
 }
 
 fn parse_line(line: &str) -> Option<ProvenLoss> {
