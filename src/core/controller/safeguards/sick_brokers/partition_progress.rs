@@ -259,7 +259,14 @@ impl PartitionProgress {
             .filter(|replica| replica.is_in_sync && !replica.log_end.is_some_and(was_beyond));
 
         let candidate = candidates.next()?;
-        (candidates.next().is_none() && candidate.id != self.leader).then_some(candidate.id)
+        let is_only_follower = candidates.next().is_none() && candidate.id != self.leader;
+
+        // The leader knows only the offset of a follower's last fetch. So another follower that has
+        // stalled can hold the high watermark below its own log end.
+        let has_other_cause = self.stalls().any(|(other, stall)| {
+            other.id != candidate.id && other.is_in_sync && stall.was_observed_again()
+        });
+        (is_only_follower && !has_other_cause).then_some(candidate.id)
     }
 
     /// Records that the leader or the controller wants to drop follower `id` from the ISR. If no
@@ -304,5 +311,43 @@ impl PartitionProgress {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: u64) -> ObservedTimeRange {
+        ObservedTimeRange {
+            after: Instant(ms),
+            by: Instant(ms),
+        }
+    }
+
+    /// The follower that is taken to end at the high watermark 77. Broker 3 is silent, the leader
+    /// ends at 90, and broker 2 has answered twice, with these log end offsets.
+    fn blamed_follower(ends_of_broker_2: [i64; 2]) -> Option<NodeId> {
+        let mut progress = PartitionProgress::new(Instant(60_000));
+        progress.leader = NodeId(1);
+        progress.replicas = Vec::from_iter((1..=3).map(|id| ReplicaProgress {
+            id: NodeId(id),
+            broker_epoch: BrokerEpoch(1),
+            is_in_sync: true,
+            is_unaware_of_leader: false,
+            log_end: None,
+            stall: None,
+        }));
+
+        progress.record_log_end(NodeId(1), 90, at(1_000));
+        progress.record_log_end(NodeId(2), ends_of_broker_2[0], at(1_000));
+        progress.record_log_end(NodeId(2), ends_of_broker_2[1], at(2_000));
+        progress.follower_at_high_watermark(77, at(3_000))
+    }
+
+    #[test]
+    fn silent_follower_is_not_blamed_for_a_watermark_that_a_stalled_one_can_hold() {
+        assert_eq!(blamed_follower([78, 85]), Some(NodeId(3)));
+        assert_eq!(blamed_follower([78, 78]), None);
     }
 }
