@@ -95,7 +95,8 @@ dump DIR --offsets 0..3
 /?view=users
 /?view=changes
 /?view=diff&at=45
-/?view=search&q=or";
+/?view=search&q=order
+/?view=search&q=password";
 
 /// After this time, no answer depends on how long the node has run.
 const STEADY: Duration = Duration::from_secs(12);
