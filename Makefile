@@ -308,13 +308,14 @@ rustdoc: needs/$(BUILDING) ## the documentation of the code
 
 MACOS := aarch64-apple-darwin
 
-# A type check links nothing, so `true` stands in for the C compiler, which would need Apple's SDK.
+# A type check links nothing, so `true` stands in for the compilers, which would need Apple's SDK.
 .PHONY: macos
 macos: needs/$(BUILDING) ## type-check the program for macOS
 	@[[ -d $$(rustc --print target-libdir --target $(MACOS)) ]] || rustup target add $(MACOS) \
 	  || { echo "This target needs Rust's standard library for $(MACOS), or rustup to fetch it." >&2; exit 1; }
 	mkdir -p target && printf '#!/bin/sh\n: >"$$2"\n' >target/empty-archive && chmod +x target/empty-archive
-	CC_$(subst -,_,$(MACOS))=true AR_$(subst -,_,$(MACOS))=$(CURDIR)/target/empty-archive \
+	CC_$(subst -,_,$(MACOS))=true CXX_$(subst -,_,$(MACOS))=true \
+	  AR_$(subst -,_,$(MACOS))=$(CURDIR)/target/empty-archive \
 	  cargo check --locked --bin kraftd --target $(MACOS)
 
 ##@ Other work
