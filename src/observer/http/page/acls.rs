@@ -7,7 +7,7 @@ use kraftd_core::image::Acl;
 use kraftd_core::types::format::{clock, count};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::access::{Answer, describe_acl, parse_principal};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
@@ -48,12 +48,12 @@ fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'
 
 /// The list of ACLs. A search also finds the entries that apply to a found topic or principal
 /// without naming it.
-pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
     let acls = page.image.acls();
     let term = page.search().trim();
     let matches = |text: &str| page.has_term(text);
     if term.is_empty() || acls.by_id().is_empty() {
-        return table(page, size, Markup::default(), acls.in_order());
+        return table(page, size, Html::default(), acls.in_order());
     }
 
     let topics = page.image.topics_unordered().map(|topic| topic.name());
@@ -83,9 +83,9 @@ fn denials_first<'a>(acls: impl Iterator<Item = &'a Acl>) -> Vec<&'a Acl> {
 fn table<'a>(
     page: &Page<'_>,
     size: Size,
-    note: Markup,
+    note: Html,
     acls: impl IntoIterator<Item = &'a Acl>,
-) -> Markup {
+) -> Html {
     let table = Table::new("ACLs", size, ["Entry|name grow", "Added|dim wide"]).note(note);
     table.render(page, acls, |acl| {
         let all = page.image.acls();
@@ -103,7 +103,7 @@ fn table<'a>(
 }
 
 /// The entries that match a topic, and the question of `kraftd access`.
-pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Markup {
+pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Html {
     let all = page.to("acls").with("q", name);
     let note = html! { "that match this topic · " a href=(all.link()) { "Search ACLs" } };
 
@@ -123,7 +123,7 @@ pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Markup {
 }
 
 /// The further fields have the names of the command's flags, because the answers mention those.
-fn form(page: &Page<'_>, topic: &str) -> Markup {
+fn form(page: &Page<'_>, topic: &str) -> Html {
     let value = |name| page.query.get(name);
     let options = |name, choices: &[(&str, &str)]| {
         html! {
@@ -180,7 +180,7 @@ fn question(page: &Page<'_>, topic: &str, operation: &str) -> Query {
 }
 
 /// The answer repeats its question, because the user may have changed the form since.
-fn answer(page: &Page<'_>, topic: &str, operation: &str) -> Markup {
+fn answer(page: &Page<'_>, topic: &str, operation: &str) -> Html {
     let question = question(page, topic, operation);
     let answer = permission::answer(page.facts, &page.reader.settings, &question);
     let verb = match operation {
@@ -215,7 +215,7 @@ fn answer(page: &Page<'_>, topic: &str, operation: &str) -> Markup {
     }
 }
 
-fn answered(answer: &Answer) -> Markup {
+fn answered(answer: &Answer) -> Html {
     let severity = match answer.allowed {
         Some(true) => Severity::Healthy,
         Some(false) => Severity::Critical,

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kraftd_core::types::format::{clock, count, number};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
 use super::undo;
-use super::words::{ago, optional, prose, sentence, state, text};
+use super::words::{ago, is_empty, optional, prose, sentence, state, text};
 use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, is_noise, requester};
 use crate::observer::history::feed::Event;
 use crate::observer::history::filter::Filter;
@@ -20,7 +20,7 @@ const FEED_ENTRIES: usize = 14;
 /// If one batch has more lines than this, the overview shows them as one entry.
 const BATCH_LINES_MAX: usize = 5;
 
-fn change(page: &Page<'_>, line: &Line) -> Markup {
+fn change(page: &Page<'_>, line: &Line) -> Html {
     let words = sentence(page, &line.sentence);
     html! { @if let Some(severity) = line.harm { (state(severity, words)) } @else { (words) } }
 }
@@ -63,7 +63,7 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
 }
 
 /// Where the history starts, and what it lacks.
-pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Markup {
+pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Html {
     let recent = page.reader.live.recent();
     let needs_events = filter.topic.is_some() || filter.broker.is_some() || page.is_past();
     let is_partial = |start: Start| !recent.after(start.offset.prev()).1;
@@ -108,7 +108,7 @@ fn is_displaced(page: &Page<'_>, start: Start) -> bool {
     !page.reader.live.recent().has_whole_log() && start.offset > page.facts.status.log_start
 }
 
-fn offset_link(page: &Page<'_>, line: &Line) -> Markup {
+fn offset_link(page: &Page<'_>, line: &Line) -> Html {
     let view = match page.view() {
         "topic" | "broker" => page.query.clone(),
         _ => page.to(""),
@@ -121,7 +121,7 @@ fn offset_link(page: &Page<'_>, line: &Line) -> Markup {
 }
 
 /// The newest changes of the cluster, of a topic or of a broker.
-pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
+pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Html {
     let topic = filter.topic.as_deref();
     let broker = filter.broker;
     let all = page.to("changes").with("topic", topic.unwrap_or_default());
@@ -156,7 +156,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
                             (ago(line.time, page.now))
                             " · offset " (offset_link(page, line))
                             @let undo = undo::link_of_line(page, line, filter);
-                            @if !undo.0.is_empty() { " · " (undo) }
+                            @if !is_empty(&undo) { " · " (undo) }
                         }
                         (change(page, line))
                         @if let Some(by) = &line.by { small { "by " (text(requester(by))) } }
@@ -181,7 +181,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Markup {
     }
 }
 
-pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
+pub(super) fn list(page: &Page<'_>) -> Result<Html, Error> {
     let filter = Filter {
         topic: page.query.get("topic").map(str::to_owned),
         broker: page.query.read("broker", str::parse)?,
@@ -191,7 +191,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Markup, Error> {
 }
 
 /// What the table is about, and the choice of a kind.
-fn selection(page: &Page<'_>, filter: &Filter) -> Markup {
+fn selection(page: &Page<'_>, filter: &Filter) -> Html {
     let events = page.earlier_events().chain(page.undoable_events());
     let events = events.filter(|event| !is_noise(&event.change));
     let mut kinds: BTreeSet<_> = events.map(|event| event.change.kind()).collect();
@@ -205,7 +205,7 @@ fn selection(page: &Page<'_>, filter: &Filter) -> Markup {
     }
 }
 
-pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Markup {
+pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
     let lines = lines(page, filter);
     let columns = [
         "Time|dim",
@@ -238,7 +238,7 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Markup {
     })
 }
 
-pub(super) fn until_now(page: &Page<'_>) -> Markup {
+pub(super) fn until_now(page: &Page<'_>) -> Html {
     let before = page.metadata;
     let now = page.reader.now();
     let visible = page.rows(Size::Full);

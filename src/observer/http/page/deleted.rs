@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kraftd_core::types::format::{clock, number};
 use kraftd_diagnosis::Severity;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
@@ -16,7 +16,7 @@ use crate::observer::history::filter::Filter;
 use crate::observer::history::undo::deletion;
 
 /// The table of the deleted topics that the search finds; nothing without a match.
-pub(super) fn list(page: &Page<'_>) -> Markup {
+pub(super) fn list(page: &Page<'_>) -> Html {
     let mut seen = BTreeSet::new();
     let mut found = Vec::new();
     for event in page.earlier_events() {
@@ -30,7 +30,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
         }
     }
     if found.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
 
     let columns = ["Name|name", "Deleted", "By|name"];
@@ -46,7 +46,7 @@ pub(super) fn list(page: &Page<'_>) -> Markup {
 }
 
 /// The page of a topic that does not exist.
-pub(super) fn one(page: &Page<'_>, name: &str) -> Markup {
+pub(super) fn one(page: &Page<'_>, name: &str) -> Html {
     let Some((event, definition)) = deletion(name, page.undoable_events()) else {
         return html! {
             section {

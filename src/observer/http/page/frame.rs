@@ -2,7 +2,7 @@
 
 use kraftd_core::types::format::{clock, number};
 use kraftd_diagnosis::{Entry, Severity, Verdict};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::request::Page;
 use super::words::{prose, state};
@@ -26,7 +26,7 @@ const KEYS: [(&str, &str); 7] = [
     ("?", "Show these shortcuts"),
 ];
 
-fn head(title: &str) -> Markup {
+fn head(title: &str) -> Html {
     html! {
         meta charset="utf-8";
         meta name="viewport" content="width=device-width, initial-scale=1";
@@ -36,13 +36,13 @@ fn head(title: &str) -> Markup {
     }
 }
 
-fn logo() -> Markup {
+fn logo() -> Html {
     html! { h1 { img src="page/icon.svg" alt="" width="20" height="20"; "kraftd" } }
 }
 
 /// The page for a failure, which shows nothing of the node but `reason`. `seconds` is the time
 /// until it reloads.
-pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Markup {
+pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -65,7 +65,7 @@ pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Marku
     }
 }
 
-pub(super) fn document(page: &Page<'_>, content: &Markup) -> Markup {
+pub(super) fn document(page: &Page<'_>, content: &Html) -> Html {
     let verdict = page.verdict.as_ref();
     let state = verdict.map_or("Earlier state", Verdict::title);
     let cluster = page.cluster_name.unwrap_or(&page.facts.status.cluster_id);
@@ -105,7 +105,7 @@ fn live_ms(page: &Page<'_>) -> Option<u64> {
 }
 
 /// The headline that the script shows in place of the verdict, once that is no longer current.
-fn lost(page: &Page<'_>) -> Markup {
+fn lost(page: &Page<'_>) -> Html {
     let now = page.now;
     let entries = page.verdict.as_ref().map(Verdict::entries);
     let problem = entries.iter().flatten().next().map(Entry::lead_finding);
@@ -122,7 +122,7 @@ fn lost(page: &Page<'_>) -> Markup {
     }
 }
 
-fn header(page: &Page<'_>) -> Markup {
+fn header(page: &Page<'_>) -> Html {
     let status = &page.facts.status;
     let leader = status.leader.filter(|id| *id != status.node_id);
     let host = |id| {
@@ -188,7 +188,7 @@ fn header(page: &Page<'_>) -> Markup {
     }
 }
 
-fn earlier(page: &Page<'_>) -> Markup {
+fn earlier(page: &Page<'_>) -> Html {
     let at = page.metadata.provenance;
     let is_diff = page.view() == "diff";
     let now = if is_diff {
@@ -215,7 +215,7 @@ fn earlier(page: &Page<'_>) -> Markup {
     }
 }
 
-fn footer(page: &Page<'_>) -> Markup {
+fn footer(page: &Page<'_>) -> Html {
     html! {
         footer {
             span { "kraftd " (crate::version::VERSION) }

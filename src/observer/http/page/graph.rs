@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use kraftd_core::types::format::{count, duration, list, number};
 use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Peaks, Period, Series};
 use kraftd_diagnosis::{Condition, Severity};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::words::state;
@@ -22,7 +22,7 @@ const OVERVIEW_BANDS_MAX: usize = 6;
 const BROKER_LIST_BANDS_MAX: usize = 200;
 
 /// Renders a step chart as a filled SVG area, with one value for each column.
-fn area(values: &[usize]) -> Markup {
+fn area(values: &[usize]) -> Html {
     let peak = values.iter().copied().max().unwrap_or(0);
     let mut x = 0;
     let mut path = Vec::new();
@@ -49,7 +49,7 @@ fn area(values: &[usize]) -> Markup {
     }
 }
 
-fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
+fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Html {
     let at = condition as usize;
     let peaks = columns.iter().copied();
     let (peak, offset) = peaks.fold(Peaks::default(), Peaks::merged_with).0[at];
@@ -72,7 +72,7 @@ fn lane(page: &Page<'_>, columns: &[Peaks], condition: Condition) -> Markup {
 
 /// The bands of the brokers that were down. If they do not fit, the brokers with the shortest
 /// outages share the last band.
-fn bands(page: &Page<'_>, series: &Series, period: Period) -> Markup {
+fn bands(page: &Page<'_>, series: &Series, period: Period) -> Html {
     let duration_ms = |part: &Period| part.duration_ms().unsigned_abs();
     let total = |parts: &[Period]| parts.iter().map(duration_ms).sum::<u64>();
     let band = |parts: &[Period]| {
@@ -130,7 +130,7 @@ fn words(peaks: Peaks) -> String {
 
 /// Renders a link over each run of equal columns, which opens the worst state of that time.
 /// Keyboard users have the slider instead.
-fn links(page: &Page<'_>, columns: &[Peaks]) -> Markup {
+fn links(page: &Page<'_>, columns: &[Peaks]) -> Html {
     let runs = columns.chunk_by(|a, b| a.levels() == b.levels());
     let runs = runs.scan(0, |x, run| {
         Some((std::mem::replace(x, *x + run.len()), run))
@@ -155,8 +155,8 @@ pub(super) fn render(
     page: &Page<'_>,
     series: &Series,
     period: Period,
-    lines: &Markup,
-) -> Option<Markup> {
+    lines: &Html,
+) -> Option<Html> {
     let columns = series.peaks_by_column(period, COLUMNS);
     columns.iter().find_map(|peaks| peaks.worst_offset())?;
 

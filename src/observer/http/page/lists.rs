@@ -9,7 +9,7 @@ use kraftd_core::image::configs::{BROKER, TOPIC};
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{MetadataVersion, NodeId};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
@@ -49,7 +49,7 @@ impl ConfigRow<'_> {
         format!("{kind} {resource} {key} {value}{time}")
     }
 
-    fn resource_link(&self, page: &Page<'_>) -> Markup {
+    fn resource_link(&self, page: &Page<'_>) -> Html {
         let is_broker = |id: &i32| page.image.broker(NodeId(*id)).is_some();
         match (self.kind, self.resource.parse().ok().filter(is_broker)) {
             (TOPIC, _) => page.topic_link(self.resource),
@@ -59,7 +59,7 @@ impl ConfigRow<'_> {
     }
 
     /// The time of the last change with a link to its undo, if the node keeps that event.
-    fn last_change(&self, page: &Page<'_>) -> Option<Markup> {
+    fn last_change(&self, page: &Page<'_>) -> Option<Html> {
         let event = page.earlier_events().find(|event| {
             matches!(&event.change, Change::Config(config) if config.key == self.key
                 && config.resource.kind == self.kind
@@ -70,7 +70,7 @@ impl ConfigRow<'_> {
     }
 }
 
-pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn configs(page: &Page<'_>, size: Size) -> Html {
     let rows = page.image.configs().flat_map(|(kind, resource, values)| {
         values.iter().map(move |(key, value)| ConfigRow {
             kind,
@@ -104,7 +104,7 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Markup {
     })
 }
 
-pub(super) fn features(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn features(page: &Page<'_>, size: Size) -> Html {
     let levels = page.image.features().iter();
     let levels = levels.map(|(name, level)| (name.to_owned(), level));
     let mut levels = BTreeMap::from_iter(levels);
@@ -128,9 +128,9 @@ pub(super) fn features(page: &Page<'_>, size: Size) -> Markup {
 
 /// Renders the findings about an upgrade of `metadata.version`, or a line that there is none.
 /// Nothing for an earlier state.
-pub(super) fn upgrade_findings(page: &Page<'_>) -> Markup {
+pub(super) fn upgrade_findings(page: &Page<'_>) -> Html {
     let Some(diagnosis) = &page.verdict else {
-        return Markup::default();
+        return Html::default();
     };
 
     let all = diagnosis.findings().iter();
@@ -145,7 +145,7 @@ pub(super) fn upgrade_findings(page: &Page<'_>) -> Markup {
     }
 }
 
-pub(super) fn quotas(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn quotas(page: &Page<'_>, size: Size) -> Html {
     let cells = |(entity, key, value): (&QuotaEntity, &String, f64)| {
         let value = if value.fract() == 0.0 {
             number(value)
@@ -164,7 +164,7 @@ pub(super) fn quotas(page: &Page<'_>, size: Size) -> Markup {
     table.render(page, found, |row| cells(row).map(text))
 }
 
-pub(super) fn users(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn users(page: &Page<'_>, size: Size) -> Html {
     // ACLs and requesters name a user as a principal.
     let found = page.image.scram().keys().filter(|(user, mechanism)| {
         page.finds(|| format!("User:{user} {}", names::scram_mechanism(*mechanism)))
@@ -176,7 +176,7 @@ pub(super) fn users(page: &Page<'_>, size: Size) -> Markup {
     })
 }
 
-pub(super) fn tokens(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn tokens(page: &Page<'_>, size: Size) -> Html {
     let table = Table::new("Delegation tokens", size, ["Id|mono", "Expires"]).in_view("tokens");
     table.render_found(page, "token", page.image.tokens().iter(), |(id, token)| {
         [text(id), text(clock(token.expires_at, page.now))]

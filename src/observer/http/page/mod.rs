@@ -25,7 +25,7 @@ use kraftd_core::types::Offset;
 use kraftd_core::types::format::number;
 use kraftd_diagnosis::diagnose;
 use kraftd_diagnosis::stop::Answer;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::request::Page;
 pub(super) use self::request::topic_of;
@@ -176,7 +176,7 @@ fn metadata_at(reader: &Reader, at: Option<At>) -> Result<Metadata, Error> {
     })
 }
 
-fn view(page: &Page<'_>) -> Result<Markup, Error> {
+fn view(page: &Page<'_>) -> Result<Html, Error> {
     page.query.read("period", timeline::parse_period)?;
     let brokers = page.cluster.source.broker_view();
 
@@ -217,7 +217,7 @@ fn view(page: &Page<'_>) -> Result<Markup, Error> {
     })
 }
 
-fn overview(page: &Page<'_>) -> Markup {
+fn overview(page: &Page<'_>) -> Html {
     html! {
         div.columns {
             div {
@@ -231,7 +231,7 @@ fn overview(page: &Page<'_>) -> Markup {
     }
 }
 
-fn search(page: &Page<'_>) -> Markup {
+fn search(page: &Page<'_>) -> Html {
     let tables = [
         topics::list,
         partitions::named,
@@ -251,7 +251,7 @@ fn search(page: &Page<'_>) -> Markup {
     let found = html! { @for table in tables { (table(page, Size::Matches)) } };
     html! {
         (found)
-        @if found.0.is_empty() {
+        @if words::is_empty(&found) {
             p.empty {
                 "Nothing matches “" (words::text(page.search())) "”. Deleted topics are known only "
                 "from the history. " (changes::start(page, &Filter::ALL))

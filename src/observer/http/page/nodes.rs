@@ -11,7 +11,7 @@ use kraftd_core::types::{MetadataVersion, NodeId, Timestamp};
 use kraftd_diagnosis::Severity::{self, Critical, Degraded, Healthy};
 use kraftd_diagnosis::facts::meter::Urgency as _;
 use kraftd_diagnosis::{Check, Scope, Subject, Verdict, health};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
@@ -48,7 +48,7 @@ fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
     })
 }
 
-fn listeners(endpoints: &[Endpoint]) -> Markup {
+fn listeners(endpoints: &[Endpoint]) -> Html {
     html! {
         @for endpoint in endpoints {
             (address(&Replica::address(&endpoint.host, endpoint.port))) " "
@@ -58,9 +58,9 @@ fn listeners(endpoints: &[Endpoint]) -> Markup {
 
 /// The table of the quorum. Nothing for an earlier state: the log does not record the progress of
 /// replicas.
-pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn quorum(page: &Page<'_>, size: Size) -> Html {
     if page.is_past() {
-        return Markup::default();
+        return Html::default();
     }
 
     let status = &page.facts.status;
@@ -109,7 +109,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Markup {
     table.render_found(page, "node", replicas, cells)
 }
 
-fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
+fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Html; 9] {
     let status = &page.facts.status;
     let id = replica.id;
     let is_leader = status.leader == Some(id);
@@ -162,7 +162,7 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Markup; 9] {
     ]
 }
 
-pub(super) fn controllers(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn controllers(page: &Page<'_>, size: Size) -> Html {
     let columns = [
         "Node",
         "Listeners|mono",
@@ -210,7 +210,7 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
 }
 
 /// The registered brokers and those that still have replicas; active ones last.
-pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn brokers(page: &Page<'_>, size: Size) -> Html {
     let assigned = page.metadata.counts.brokers.keys().copied().map(NodeId);
     let ids = page.image.brokers().keys().copied().chain(assigned);
     let sorted: BTreeSet<_> = ids.map(|id| (broker_state(page, id), id)).collect();
@@ -224,7 +224,7 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Markup {
 }
 
 /// The broker that the parameter `name` names. The history remains after it was unregistered.
-pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
+pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
     let id = page.query.read("name", str::parse)?;
     let id: i32 = id.ok_or_else(|| Error::invalid("'name' is missing."))?;
 
@@ -282,7 +282,7 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
 }
 
 /// The usage of the broker's fullest volume. Nothing for an earlier state.
-fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
+fn disk(page: &Page<'_>, id: NodeId) -> Option<Html> {
     if page.is_past() {
         return None;
     }
@@ -297,7 +297,7 @@ fn disk(page: &Page<'_>, id: NodeId) -> Option<Markup> {
     }
 }
 
-fn broker(page: &Page<'_>, id: NodeId) -> [Markup; 12] {
+fn broker(page: &Page<'_>, id: NodeId) -> [Html; 12] {
     let status = &page.facts.status;
     let broker = page.image.broker(id);
     let loads = &page.metadata.counts.brokers;

@@ -10,7 +10,7 @@ use kraftd_diagnosis::facts::by_shape::ShapeCache;
 use kraftd_diagnosis::facts::listed::{PartitionList, is_internal};
 use kraftd_diagnosis::remedies::explain::onset;
 use kraftd_diagnosis::{Condition, Severity, Since};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
@@ -52,7 +52,7 @@ pub(super) fn is_found(page: &Page<'_>, found: FoundPartition<'_>) -> bool {
 }
 
 /// The partition that a search such as `orders-1` names; nothing for another search.
-pub(super) fn named(page: &Page<'_>, _: Size) -> Markup {
+pub(super) fn named(page: &Page<'_>, _: Size) -> Html {
     let find = || {
         let (name, index) = page.search().trim().rsplit_once('-')?;
         let topic = page.image.topic_by_name(name)?;
@@ -64,7 +64,7 @@ pub(super) fn named(page: &Page<'_>, _: Size) -> Markup {
 }
 
 /// The partitions in the condition that the parameter `state` names.
-pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
+pub(super) fn in_condition(page: &Page<'_>) -> Result<Html, Error> {
     let is_named = |condition: &Condition| page.query.get("state") == Some(condition.key());
     let condition = Condition::ALL.into_iter().find(is_named);
     let condition = condition.ok_or_else(|| Error::invalid("Unknown partition state."))?;
@@ -104,7 +104,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Markup, Error> {
 }
 
 /// The partitions with a replica on a broker. Those in trouble come first, the worst at the top.
-pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Markup {
+pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Html {
     let defaults = &page.metadata.counts.default_min_isr;
     let mut ranks = ShapeCache::default();
     let mut lists = <[PartitionList; Condition::ALL.len() + 1]>::default();
@@ -136,13 +136,13 @@ pub(super) fn table<'a>(
     note: &str,
     found: impl Iterator<Item = FoundPartition<'a>>,
     rows_min: usize,
-) -> Markup {
+) -> Html {
     let mut table = Table::new("Partitions", Size::Full, COLUMNS).note(note);
     table.rows_min = rows_min;
     table.render(page, found, |found| cells(page, found))
 }
 
-fn cells(page: &Page<'_>, found: FoundPartition<'_>) -> [Markup; 4] {
+fn cells(page: &Page<'_>, found: FoundPartition<'_>) -> [Html; 4] {
     let leader = found.state.leader();
     [
         html! {
@@ -157,7 +157,7 @@ fn cells(page: &Page<'_>, found: FoundPartition<'_>) -> [Markup; 4] {
 }
 
 /// The worst condition, since when, and after which event.
-fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Markup {
+fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Html {
     let Some(worst) = worst(page, found) else {
         return state(page.fine(), ONLINE);
     };
@@ -197,7 +197,7 @@ fn replica_notes(
 }
 
 /// Renders one replica, with a mark if it is outside the ISR. Its directory appears on hover.
-fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Markup {
+fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Html {
     let directory = partition.directory_of(id).filter(|dir| !is_reserved(*dir));
     html! {
         span.replica.missing[is_missing(partition, id)]

@@ -5,7 +5,7 @@ use kraftd_core::types::format::{form, list};
 use kraftd_core::types::protection::{Force, Protection};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::protections::ProtectionTable;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
@@ -44,7 +44,7 @@ fn overall_state(table: &ProtectionTable, protection: Protection) -> Force {
 }
 
 /// Renders the overview's line that lists which protections are on, off or unknown.
-pub(super) fn summary(page: &Page<'_>) -> Option<Markup> {
+pub(super) fn summary(page: &Page<'_>) -> Option<Html> {
     let table = protection_table(page)?;
     let mut groups = Vec::new();
     for force in [Force::On, Force::Off, Force::Unknown] {
@@ -62,9 +62,9 @@ pub(super) fn summary(page: &Page<'_>) -> Option<Markup> {
     })
 }
 
-pub(super) fn section(page: &Page<'_>) -> Markup {
+pub(super) fn section(page: &Page<'_>) -> Html {
     let Some(table) = protection_table(page) else {
-        return Markup::default();
+        return Html::default();
     };
 
     let columns = ["Protection", "State|name", "What it does|name dim wide"];
@@ -85,7 +85,7 @@ pub(super) fn section(page: &Page<'_>) -> Markup {
 
 /// Renders each state that the protection has at some voter. The voters are named unless all have
 /// the same state.
-fn states(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Markup {
+fn states(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Html {
     let groups = Force::ALL.map(|force| (force, voters_with(table, protection, force)));
 
     html! {

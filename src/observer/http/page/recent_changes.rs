@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use kraftd_diagnosis::Scope;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::undo;
@@ -12,7 +12,7 @@ use crate::observer::history::client_events::ChangeLog;
 
 /// The list of these changes. Nothing if the whole window is known to have none, or without the
 /// metadata log.
-pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
+pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Html {
     let mut log = ChangeLog::of_node(page.reader.live.recent(), page.facts.status.started_at);
     // The history beside the list can have changes that the node's events no longer have.
     if let Some(Ok(history)) = &page.topic_history {
@@ -23,7 +23,7 @@ pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Markup {
         log.events.sort_by_key(|event| event.offset);
     }
     let Some(changes) = log.recent(&page.facts.seen, scope) else {
-        return Markup::default();
+        return Html::default();
     };
 
     let now = page.now;

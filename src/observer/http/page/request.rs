@@ -6,7 +6,7 @@ use kraftd_core::image::Image;
 use kraftd_core::types::Timestamp;
 use kraftd_diagnosis::stop::Answer;
 use kraftd_diagnosis::{Check, ClusterFacts, Severity, Verdict};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::observer::history::feed::Event;
 use crate::observer::http::facts::Facts;
@@ -105,7 +105,7 @@ impl Page<'_> {
         query.with_values_of(&self.query, &["at", "period"])
     }
 
-    pub(super) fn topic_link(&self, name: &str) -> Markup {
+    pub(super) fn topic_link(&self, name: &str) -> Html {
         html! { a href=(self.to("topic").with("name", name).link()) { (name) } }
     }
 
@@ -113,7 +113,7 @@ impl Page<'_> {
         self.to("broker").with("name", id).link()
     }
 
-    pub(super) fn broker_link(&self, id: i32) -> Markup {
+    pub(super) fn broker_link(&self, id: i32) -> Html {
         html! { a href=(self.to_broker(id)) { (id) } }
     }
 
@@ -148,7 +148,7 @@ impl Page<'_> {
     }
 
     /// Fields that keep the other parameters when a form sets `own`.
-    pub(super) fn hidden_fields(&self, own: &str) -> Markup {
+    pub(super) fn hidden_fields(&self, own: &str) -> Html {
         let kept = self.query.with(own, "").with("page", "").with("check", "");
         html! {
             @for (name, value) in kept.pairs() {
@@ -162,7 +162,7 @@ impl Page<'_> {
         &self,
         name: &str,
         choices: impl IntoIterator<Item = (&'c str, &'c str)>,
-    ) -> Markup {
+    ) -> Html {
         let current = self.query.get(name).unwrap_or_default();
         html! {
             @for (value, label) in choices {

@@ -1,7 +1,7 @@
 //! Tables with pages and a filter.
 
 use kraftd_core::types::format::{count, number};
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use super::request::Page;
 use super::words::{is_blank, visible_text};
@@ -48,13 +48,13 @@ impl Page<'_> {
 pub(super) struct Table<'a, const N: usize> {
     pub(super) title: &'a str,
     /// The text that follows the title and the number of rows.
-    pub(super) note: Markup,
+    pub(super) note: Html,
     /// The text that replaces the number of rows.
     pub(super) total: Option<String>,
     /// The number of rows, if the items end after the visible ones.
     pub(super) rows_min: usize,
     /// A line below the rows.
-    pub(super) foot: Option<Markup>,
+    pub(super) foot: Option<Html>,
     /// Headings, each with its classes after `|`: `n` for numbers, `wide` and `wider` for columns
     /// that small screens drop, `sparse` for a column that is left out if no row has a value.
     pub(super) columns: [&'a str; N],
@@ -69,7 +69,7 @@ impl<'a, const N: usize> Table<'a, N> {
     pub(super) fn new(title: &'a str, size: Size, columns: [&'a str; N]) -> Self {
         Self {
             title,
-            note: Markup::default(),
+            note: Html::default(),
             total: None,
             rows_min: 0,
             foot: None,
@@ -80,12 +80,12 @@ impl<'a, const N: usize> Table<'a, N> {
         }
     }
 
-    pub(super) fn note(mut self, note: impl Render) -> Self {
-        self.note = note.render();
+    pub(super) fn note(mut self, note: impl ToHtml) -> Self {
+        self.note = note.to_html();
         self
     }
 
-    pub(super) fn foot(mut self, foot: Markup) -> Self {
+    pub(super) fn foot(mut self, foot: Html) -> Self {
         self.foot = Some(foot);
         self
     }
@@ -108,13 +108,13 @@ impl<'a, const N: usize> Table<'a, N> {
         page: &Page<'_>,
         noun: &str,
         items: impl IntoIterator<Item = T>,
-        cells: impl Fn(T) -> [Markup; N],
-    ) -> Markup {
+        cells: impl Fn(T) -> [Html; N],
+    ) -> Html {
         if page.term.is_empty() || self.size == Size::Fixed {
             return self.render(page, items, cells);
         }
 
-        let words = |row: &[Markup; N]| row.each_ref().map(visible_text).join(" ");
+        let words = |row: &[Html; N]| row.each_ref().map(visible_text).join(" ");
         let rows = items.into_iter().map(cells);
         let found = rows.filter(|row| page.has_term(&format!("{noun} {}", words(row))));
         self.render(page, found, |row| row)
@@ -125,8 +125,8 @@ impl<'a, const N: usize> Table<'a, N> {
         &self,
         page: &Page<'_>,
         items: impl IntoIterator<Item = T>,
-        cells: impl Fn(T) -> [Markup; N],
-    ) -> Markup {
+        cells: impl Fn(T) -> [Html; N],
+    ) -> Html {
         let visible = page.rows(self.size);
         let mut rows = Vec::new();
         let mut total = 0;
@@ -137,14 +137,9 @@ impl<'a, const N: usize> Table<'a, N> {
         self.render_rows(page, &rows, total.max(self.rows_min))
     }
 
-    pub(super) fn render_rows(
-        &self,
-        page: &Page<'_>,
-        rows: &[[Markup; N]],
-        total: usize,
-    ) -> Markup {
+    pub(super) fn render_rows(&self, page: &Page<'_>, rows: &[[Html; N]], total: usize) -> Html {
         if total == 0 && self.size == Size::Matches {
-            return Markup::default();
+            return Html::default();
         }
 
         let columns = self.columns.map(|column| match column.split_once('|') {
@@ -188,12 +183,12 @@ impl<'a, const N: usize> Table<'a, N> {
     }
 
     /// The filter of a full table, or the link to it.
-    fn control(&self, page: &Page<'_>) -> Markup {
+    fn control(&self, page: &Page<'_>) -> Html {
         let view = self.view.unwrap_or(self.title).to_lowercase();
         let all = page.to(&view).with("q", page.search());
 
         match self.size {
-            Size::Fixed => Markup::default(),
+            Size::Fixed => Html::default(),
             Size::Preview | Size::Matches => html! {
                 a href=(all.link()) { "Show all" span.hidden { " of " (self.title) } }
             },
@@ -208,7 +203,7 @@ impl<'a, const N: usize> Table<'a, N> {
     }
 }
 
-fn pager(page: &Page<'_>, total: usize) -> Markup {
+fn pager(page: &Page<'_>, total: usize) -> Html {
     let current = page.rows(Size::Full).end / PAGE_ROWS;
     let last = total.div_ceil(PAGE_ROWS);
     let link = |number: usize| page.query.with("page", number.min(last)).link();

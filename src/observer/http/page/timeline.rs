@@ -6,7 +6,7 @@ use kraftd_core::image::Broker;
 use kraftd_core::types::format::{age_ms, clock, duration};
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::facts::series::{Period, Series};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::graph::{self, COLUMNS};
 use super::request::Page;
@@ -127,7 +127,7 @@ fn ticks(period: Period) -> Vec<(String, String)> {
 }
 
 /// A sentence for each way in which the graph of `wanted` is partial.
-fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Markup {
+fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Html {
     let now = page.now;
     let metadata = page.metadata;
     let is_behind = series.end_offset <= metadata.provenance.offset
@@ -195,7 +195,7 @@ fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
 }
 
 /// The slider with the marks of events, and the axis.
-fn track(page: &Page<'_>, period: Period, whole: Period) -> Markup {
+fn track(page: &Page<'_>, period: Period, whole: Period) -> Html {
     // The last mark of a column is drawn, so unclean elections are added once more at the end.
     let events = page
         .events
@@ -230,7 +230,7 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Markup {
 }
 
 /// The heading and the graph.
-fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
+fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Html {
     let lines = html! {
         @for (x, _) in ticks(period) { line x1=(x) x2=(x) y2="100%" {} }
         @if let Some(time) = page.moment.filter(|time| period.contains(*time)) {
@@ -263,7 +263,7 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Markup {
     }
 }
 
-pub(super) fn render(page: &Page<'_>) -> Markup {
+pub(super) fn render(page: &Page<'_>) -> Html {
     let series = page.reader.series();
     let has_graph = has_graph(page);
     let periods = replayable(page, &series).map(|whole| {

@@ -12,7 +12,7 @@ use kraftd_core::types::ids::base64url;
 use kraftd_core::types::quote;
 use kraftd_diagnosis::facts::listed::is_internal;
 use kraftd_diagnosis::{Condition, Scope, Severity};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::table::{Size, Table};
@@ -37,7 +37,7 @@ const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd ca
 
 /// Renders the number of partitions in each condition, such as offline, as a link to those
 /// partitions.
-pub(super) fn conditions(page: &Page<'_>) -> Markup {
+pub(super) fn conditions(page: &Page<'_>) -> Html {
     // The brokers report the effective value for each topic.
     let brokers = page.cluster.source.broker_view();
     let counts = &page.metadata.counts;
@@ -169,7 +169,7 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
     (names.collect(), total)
 }
 
-pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
+pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
     let (found, total) = first_matches(page, page.rows(size).end);
     let columns = [
         "Name|name",
@@ -212,7 +212,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Markup {
 }
 
 /// The topic that the parameter `name` names. The history remains after it was deleted.
-pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
+pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
     let name = page.query.get("name");
     let name = name.ok_or_else(|| Error::invalid("'name' is missing."))?;
     let topic = page.image.topic_by_name(name);
@@ -248,7 +248,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Markup, Error> {
 
 /// The assumed value, and its source, of a config that a broker's `server.properties` can set under
 /// one of `names`.
-fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (Markup, Markup) {
+fn assumption(page: &Page<'_>, key: &str, default: Html, names: &[&str]) -> (Html, Html) {
     let stated = page.metadata.counts.default_min_isr.static_value();
     let (value, source) = match stated {
         Some(value) if key == MIN_ISR => (text(value), "this node's value"),
@@ -261,7 +261,7 @@ fn assumption(page: &Page<'_>, key: &str, default: Markup, names: &[&str]) -> (M
 
 /// The table of a topic's configs. A value that the metadata does not determine is marked as
 /// assumed.
-fn configuration(page: &Page<'_>, topic: &str) -> Markup {
+fn configuration(page: &Page<'_>, topic: &str) -> Html {
     let values = |broker| {
         let layers = Layers::of_broker(page.image, broker);
         effective_configs(layers, |key| page.image.topic_config(topic)?.get(key))

@@ -3,7 +3,7 @@
 use kraftd_core::types::Offset;
 use kraftd_core::types::format::{clock, number};
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::request::Page;
 use super::words::{command, optional, prose, sentence, text};
@@ -38,21 +38,21 @@ pub(super) fn link_after(offset: Offset) -> String {
 
 /// Renders a link to the undo view of the changes from `first` to `last`. With a `topic`, that view
 /// reads them from the log if the node no longer keeps them.
-fn link(first: Offset, last: Offset, topic: Option<&str>) -> Markup {
+fn link(first: Offset, last: Offset, topic: Option<&str>) -> Html {
     let query = since(first).with("until", last);
     let query = query.with("topic", topic.unwrap_or_default());
     html! { a.undo href=(query.link()) { "Details and undo" } }
 }
 
-pub(super) fn link_of_event(event: &Event) -> Markup {
+pub(super) fn link_of_event(event: &Event) -> Html {
     link(event.offset, event.offset, event.change.topic())
 }
 
 /// Renders the link to the undo view of a line. Nothing for a line that no request can take back,
 /// such as a fencing.
-pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Markup {
+pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Html {
     if !KINDS.contains(&line.kind) {
-        return Markup::default();
+        return Html::default();
     }
 
     // For one topic, `--undo` leaves out an ACL that also matches others.
@@ -66,7 +66,7 @@ pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Mar
     link(line.first_offset, line.offset, topic)
 }
 
-pub(super) fn view(page: &Page<'_>) -> Result<Markup, Error> {
+pub(super) fn view(page: &Page<'_>) -> Result<Html, Error> {
     if page.is_past() {
         return Err(Error::invalid(
             "The commands that undo a change start from the present: go back to now.",
@@ -124,7 +124,7 @@ fn why_incomplete(page: &Page<'_>, first: Offset, last: Offset) -> Option<String
 }
 
 /// The steps that undo `events`, of which the newest is first.
-pub(super) fn steps(page: &Page<'_>, topic: Option<&str>, events: Vec<&Event>) -> Markup {
+pub(super) fn steps(page: &Page<'_>, topic: Option<&str>, events: Vec<&Event>) -> Html {
     // Without the brokers' defaults, a step that depends on them needs the user's consent.
     let steps = undo::steps(page.image, &ReportedDefaults::default(), topic, events);
     let has_commands = steps.iter().any(|step| !step.remedies.is_empty());
@@ -137,7 +137,7 @@ pub(super) fn steps(page: &Page<'_>, topic: Option<&str>, events: Vec<&Event>) -
     }
 }
 
-fn one_step(page: &Page<'_>, step: &Step<'_>) -> Markup {
+fn one_step(page: &Page<'_>, step: &Step<'_>) -> Html {
     let event = step.event;
     html! {
         li {
@@ -158,7 +158,7 @@ fn one_step(page: &Page<'_>, step: &Step<'_>) -> Markup {
 }
 
 /// The values that the sentence of a change has shortened.
-pub(super) fn whole_values(change: &Change) -> Markup {
+pub(super) fn whole_values(change: &Change) -> Html {
     let mut values = Vec::new();
     match change {
         Change::Config(config) if config.values.iter().any(|value| is_shortened(value)) => {

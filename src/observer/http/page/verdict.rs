@@ -7,7 +7,7 @@ use kraftd_diagnosis::remedies::explain::Explanation;
 use kraftd_diagnosis::remedies::{Bootstrap, SharedRemedy};
 use kraftd_diagnosis::stop::{Nodes, Question, Reply};
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::recent_changes;
 use super::request::Page;
@@ -18,7 +18,7 @@ const ADVICE_MAX: usize = 30;
 
 /// Renders the verdict. The overview has all findings. Other views have only the first line, so
 /// that their content starts high on the page.
-pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
+pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Html {
     let now = page.now;
     let is_overview = page.view().is_empty();
     let entries = verdict.entries();
@@ -68,7 +68,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Markup {
 }
 
 /// Renders which areas were checked. The list of what could not be checked is collapsed.
-fn coverage(verdict: &Verdict) -> Markup {
+fn coverage(verdict: &Verdict) -> Html {
     html! {
         @if let Some(line) = verdict.checked_line() {
             p.unchecked.dim { (line) " " (verdict.not_covered_line()) }
@@ -87,7 +87,7 @@ fn is_prominent(finding: &Finding) -> bool {
 }
 
 /// Renders how long ago the problem began, if the finding's text ends with that time.
-fn age(page: &Page<'_>, finding: &Finding) -> Markup {
+fn age(page: &Page<'_>, finding: &Finding) -> Html {
     let since = finding.time_at_end_of_text();
     html! { @if let Some(time) = since { span.dim { (ago(time, page.now)) } } }
 }
@@ -101,7 +101,7 @@ fn link(finding: &Finding) -> Option<(String, String)> {
     }
 }
 
-fn effect_line(finding: &Finding, effect: &Effect) -> Markup {
+fn effect_line(finding: &Finding, effect: &Effect) -> Html {
     // The lists by state lack the partitions that a sick broker blocks with a full ISR.
     let target = match link(finding) {
         Some((broker, _)) if finding.check == Check::BrokerSick => broker,
@@ -113,14 +113,14 @@ fn effect_line(finding: &Finding, effect: &Effect) -> Markup {
 }
 
 /// The advice and its commands.
-fn fix(page: &Page<'_>, finding: &Finding) -> Markup {
+fn fix(page: &Page<'_>, finding: &Finding) -> Html {
     html! {
         p.remedy { (prose(&finding.advice)) }
         @for text in finding.commands(Bootstrap::from_metadata(page.image)) { (command(&text)) }
     }
 }
 
-fn details(page: &Page<'_>, finding: &Finding) -> Markup {
+fn details(page: &Page<'_>, finding: &Finding) -> Html {
     html! {
         @for effect in &finding.effects { (effect_line(finding, effect)) }
         (fix(page, finding))
@@ -128,7 +128,7 @@ fn details(page: &Page<'_>, finding: &Finding) -> Markup {
 }
 
 /// The effects, what else is known of the node, and what to do.
-fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Markup {
+fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Html {
     html! {
         @for (finding, effect) in entry.effects() { (effect_line(finding, effect)) }
         @for other in entry.other_findings() { p { (prose(&other.text)) } }
@@ -137,7 +137,7 @@ fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Markup {
     }
 }
 
-fn list_item(page: &Page<'_>, severity: Severity, lead: &Finding, details: &Markup) -> Markup {
+fn list_item(page: &Page<'_>, severity: Severity, lead: &Finding, details: &Html) -> Html {
     let link = link(lead).filter(|(link, _)| *link != page.query.link());
     let node = lead.controller.or_else(|| lead.brokers.first().copied());
     html! {
@@ -151,12 +151,12 @@ fn list_item(page: &Page<'_>, severity: Severity, lead: &Finding, details: &Mark
     }
 }
 
-pub(super) fn item(page: &Page<'_>, finding: &Finding) -> Markup {
+pub(super) fn item(page: &Page<'_>, finding: &Finding) -> Html {
     list_item(page, finding.severity, finding, &details(page, finding))
 }
 
 /// The first `max` items, and a link to the others.
-fn limited(items: impl ExactSizeIterator<Item = Markup>, max: usize) -> Markup {
+fn limited(items: impl ExactSizeIterator<Item = Html>, max: usize) -> Html {
     let more = items.len().saturating_sub(max);
     html! {
         @for item in items.take(max) { (item) }
@@ -164,7 +164,7 @@ fn limited(items: impl ExactSizeIterator<Item = Markup>, max: usize) -> Markup {
     }
 }
 
-fn problems(page: &Page<'_>, entries: &[Entry<'_>]) -> Markup {
+fn problems(page: &Page<'_>, entries: &[Entry<'_>]) -> Html {
     let items = entries.iter().map(|entry| {
         let details = entry_details(page, entry);
         list_item(page, entry.severity(), entry.lead_finding(), &details)
@@ -176,7 +176,7 @@ fn problems(page: &Page<'_>, entries: &[Entry<'_>]) -> Markup {
     }
 }
 
-fn losses(page: &Page<'_>, verdict: &Verdict) -> Markup {
+fn losses(page: &Page<'_>, verdict: &Verdict) -> Html {
     html! {
         @if verdict.message_loss_findings().next().is_some() {
             ul.findings.box aria-label="Possible losses" {
@@ -191,7 +191,7 @@ fn losses(page: &Page<'_>, verdict: &Verdict) -> Markup {
     }
 }
 
-fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
+fn advice(page: &Page<'_>, verdict: &Verdict) -> Html {
     let is_folded = |finding: &&Finding| {
         !finding.is_problem() && !is_prominent(finding) && !finding.check.reports_message_loss()
     };
@@ -211,9 +211,9 @@ fn advice(page: &Page<'_>, verdict: &Verdict) -> Markup {
 }
 
 /// What `kraftd status --topic` or `--broker` prints. Nothing for an earlier state.
-pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
+pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Html {
     if page.is_past() {
-        return Markup::default();
+        return Html::default();
     }
 
     let subject = Subject {
@@ -256,7 +256,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Markup {
 }
 
 /// What `kraftd can-stop --node` prints. Nothing for an earlier state.
-pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
+pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Html {
     let question = Question {
         nodes: Nodes::Ids(&[id]),
         is_permanent: false,
@@ -266,7 +266,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     };
     let answer = (!page.is_past()).then(|| page.facts.seen.can_stop(question));
     let Some(Ok(own)) = answer else {
-        return Markup::default();
+        return Html::default();
     };
 
     // A yes needs proof from after the request that the other nodes are alive, which takes seconds.
@@ -307,7 +307,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Markup {
     }
 }
 
-fn explained(explanation: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Markup {
+fn explained(explanation: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Html {
     html! {
         li {
             p { (state(Severity::of(explanation.condition), &explanation.text)) }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::{age_ms, as_duration, duration};
 use kraftd_diagnosis::Severity;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use regex::Regex;
 
 use super::request::Page;
@@ -27,7 +27,7 @@ fn pattern(text: &str) -> Regex {
 }
 
 /// A value as text; a dash if it is empty.
-pub(super) fn text(value: impl ToString) -> Markup {
+pub(super) fn text(value: impl ToString) -> Html {
     let value = value.to_string();
     let marked = mark_spaces(&value, &ODD_SPACES_OF_VALUE);
     match value.len() {
@@ -39,7 +39,7 @@ pub(super) fn text(value: impl ToString) -> Markup {
 
 /// Highlights the white space that `odd_spaces` matches, because two principals can differ only in
 /// their spaces.
-fn mark_spaces(text: &str, odd_spaces: &Regex) -> Markup {
+fn mark_spaces(text: &str, odd_spaces: &Regex) -> Html {
     let mut end = 0;
     html! {
         @for spaces in odd_spaces.find_iter(text) {
@@ -52,8 +52,13 @@ fn mark_spaces(text: &str, odd_spaces: &Regex) -> Markup {
     }
 }
 
+/// `maud` lends no view of the HTML, so this is a copy.
+fn source(markup: &Html) -> String {
+    markup.clone().into_string()
+}
+
 /// The text that a user sees of `markup`.
-pub(super) fn visible_text(markup: &Markup) -> String {
+pub(super) fn visible_text(markup: &Html) -> String {
     // `maud` escapes these characters in each text and attribute.
     const ENTITIES: [(&str, &str); 4] = [
         ("&lt;", "<"),
@@ -62,7 +67,8 @@ pub(super) fn visible_text(markup: &Markup) -> String {
         ("&amp;", "&"),
     ];
 
-    let parts = markup.0.split('<');
+    let source = source(markup);
+    let parts = source.split('<');
     let parts = parts.map(|part| part.split_once('>').unwrap_or(("", part)));
     let visible = parts.filter(|(tag, _)| *tag != r#"span class="hidden""#);
     let escaped = String::from_iter(visible.map(|(_, text)| text));
@@ -71,21 +77,26 @@ pub(super) fn visible_text(markup: &Markup) -> String {
     ENTITIES.into_iter().fold(escaped, unescape)
 }
 
-pub(super) fn is_blank(cell: &Markup) -> bool {
-    cell.0 == text("").0
+pub(super) fn is_empty(markup: &Html) -> bool {
+    source(markup).is_empty()
 }
 
-pub(super) fn optional(value: Option<impl Render>) -> Markup {
-    value.map_or_else(|| text(""), |value| value.render())
+/// Whether `cell` has only the dash of an empty value.
+pub(super) fn is_blank(cell: &Html) -> bool {
+    source(cell) == source(&text(""))
+}
+
+pub(super) fn optional(value: Option<impl ToHtml>) -> Html {
+    value.map_or_else(|| text(""), |value| value.to_html())
 }
 
 /// A state with its colour and its icon.
-pub(super) fn state(severity: Severity, label: impl Render) -> Markup {
+pub(super) fn state(severity: Severity, label: impl ToHtml) -> Html {
     html! { span.state.(severity.key()) { (label) } }
 }
 
 /// Renders the age of `time`. The time itself appears on hover and in copied text.
-pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
+pub(super) fn ago(time: Timestamp, now: Timestamp) -> Html {
     let exact = iso_time(time);
     let ms = age_ms(time, now);
     // Round to whole minutes, so that the text changes less often.
@@ -102,7 +113,7 @@ pub(super) fn ago(time: Timestamp, now: Timestamp) -> Markup {
 }
 
 /// Renders a sentence of the commands' output: what is between backticks is code.
-pub(super) fn prose(sentence: &str) -> Markup {
+pub(super) fn prose(sentence: &str) -> Html {
     html! {
         @if sentence.matches('`').count().is_multiple_of(2) {
             @for (at, part) in sentence.split('`').enumerate() {
@@ -114,7 +125,7 @@ pub(super) fn prose(sentence: &str) -> Markup {
 }
 
 /// Renders the words of a change, with a link to its subject.
-pub(super) fn sentence(page: &Page<'_>, sentence: &Sentence) -> Markup {
+pub(super) fn sentence(page: &Page<'_>, sentence: &Sentence) -> Html {
     html! {
         @match &sentence.subject {
             Subject::None => {}
@@ -129,12 +140,12 @@ pub(super) fn sentence(page: &Page<'_>, sentence: &Sentence) -> Markup {
 }
 
 /// Renders a command line, which is never cut.
-pub(super) fn command(line: &str) -> Markup {
+pub(super) fn command(line: &str) -> Html {
     html! { span.command { code { (line) } button data-copy { "Copy" } } }
 }
 
 /// Renders an address. A long one may break, but not inside its port.
-pub(super) fn address(address: &str) -> Markup {
+pub(super) fn address(address: &str) -> Html {
     let (host, port) = address.split_at(address.rfind(':').unwrap_or_default());
     html! { span.whole { (text(host)) span.port { (port) } } }
 }
@@ -152,7 +163,7 @@ pub(super) fn config_time(key: &str, value: &str) -> Option<String> {
 }
 
 /// Renders the value of a config; a time also in larger units.
-pub(super) fn config_value(key: &str, value: &str) -> Markup {
+pub(super) fn config_value(key: &str, value: &str) -> Html {
     let time = config_time(key, value);
     html! { (text(value)) @if let Some(time) = time { span.dim { " (" (time) ")" } } }
 }
