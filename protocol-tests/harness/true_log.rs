@@ -1,4 +1,4 @@
-//! The whole truth about one replica's log, what a broker answers about it, and the two proofs in
+//! The whole truth about one replica's log, what a broker answers about it, and the proof in
 //! terms of messages. The simulation and the twins judge each overruling with this file.
 //!
 //! `compat/brokers/log_ends/files.rs` compares the answers with those of Java brokers.
@@ -6,7 +6,6 @@
 use kraftd_core::types::log_end::{
     BatchSpan, Details, EpochEnd, FoundBatch, LogEnd, LogSize, NoLogEnd, Questions, first_retained,
 };
-use kraftd_core::types::proof::Proof;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
@@ -180,34 +179,24 @@ impl TrueLog {
         (lacks_last && !has_last_offset) || (is_prefix && is_smaller)
     }
 
-    /// Whether the offsets of this log let it replace `choice` with the proof.
-    pub(crate) fn replaces(&self, choice: &Self, proof: Proof) -> bool {
+    /// Whether this log has a message that `choice` has deleted before it expired.
+    fn revives_messages_of(&self, choice: &Self) -> bool {
+        self.kept()
+            .any(|(offset, entry)| offset < choice.start && !entry.is_expired)
+    }
+
+    /// Whether this log has the offsets of all messages of `choice`, and more.
+    pub(crate) fn replaces(&self, choice: &Self) -> bool {
         let shared = self.shared(choice);
-        let revives = |(offset, entry): (usize, &Entry)| offset < choice.start && !entry.is_expired;
-        if self.kept().any(revives) {
-            return false;
-        }
-        match proof {
-            Proof::Contains => {
-                self.entries.len() > choice.entries.len()
-                    && choice
-                        .kept()
-                        .all(|(offset, entry)| match offset < self.start {
-                            true => entry.is_expired,
-                            false => offset < shared,
-                        })
+        let has_or_may_lack = |(offset, entry): (usize, &Entry)| {
+            if offset < self.start {
+                entry.is_expired
+            } else {
+                offset < shared
             }
-            Proof::Outdated => {
-                let last_epoch = |log: &Self| log.entries.last().map(|entry| entry.epoch);
-                let has_committed = |log: &Self| log.watermark > shared.max(log.start);
-                let hides = |log: &Self| {
-                    log.start > shared
-                        || log.entries.get(shared).is_some_and(|entry| entry.is_unseen)
-                };
-                last_epoch(self) >= last_epoch(choice)
-                    && has_committed(self)
-                    && (!has_committed(choice) || hides(self) || hides(choice))
-            }
-        }
+        };
+        !self.revives_messages_of(choice)
+            && self.entries.len() > choice.entries.len()
+            && choice.kept().all(has_or_may_lack)
     }
 }

@@ -45,14 +45,13 @@ pub(crate) enum Exception {
     FailureDuringWait,
     WritesAfterFencing,
     FailureAfterRescue,
-    OutdatedChoice,
     MissedPurge,
     LastLeaderReturns,
     HiddenHole,
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::HeldDisk,
         Self::EarlierFencing,
         Self::Wait,
@@ -60,7 +59,6 @@ impl Exception {
         Self::FailureDuringWait,
         Self::WritesAfterFencing,
         Self::FailureAfterRescue,
-        Self::OutdatedChoice,
         Self::MissedPurge,
         Self::LastLeaderReturns,
         Self::HiddenHole,
@@ -77,7 +75,6 @@ impl Exception {
                 "| a broker or the active controller fails during one of these waits"
             }
             Self::FailureAfterRescue => "| the more complete replica fails after its election",
-            Self::OutdatedChoice => "| in an unclean election, Kafka's candidate is outdated",
             Self::LastLeaderReturns => "| the last leader returns during one of these waits",
             Self::MissedPurge => "| DeleteRecords has reached neither Kafka's candidate nor",
             Self::HiddenHole => "| the elected replica has a hole that [no check]",
@@ -193,12 +190,7 @@ impl Fate {
             } else {
                 Exception::Wait
             })
-        } else if self.rescuer.is_some() && lost != 0 && lost & !(java.dropped | self.trimmed) == 0
-        {
-            Some(Exception::OutdatedChoice)
-        } else if lost & self.in_holes != 0
-            && lost & !(self.in_holes | java.dropped | self.trimmed) == 0
-        {
+        } else if lost & self.in_holes != 0 && lost & !(self.in_holes | java.dropped) == 0 {
             Some(Exception::HiddenHole)
         } else if self.rescuer.is_some() && self.harm(java) == Some(Harm::RevivedMessages) {
             Some(Exception::MissedPurge)

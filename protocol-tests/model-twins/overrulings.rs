@@ -1,5 +1,5 @@
-//! The law without an exception: another replica than Kafka's choice leads only if one of the two
-//! proofs holds for the true logs.
+//! The law without an exception: another replica than Kafka's choice leads only if the proof
+//! holds for the true logs.
 
 use kraftd_core::image::{FoundPartition, Image, Partition};
 use kraftd_core::records::Record;
@@ -101,8 +101,8 @@ impl Election {
         let is_unclean = self.claim == Claim::First && allows_unclean;
         let is_proven = |rescue: &Rescue| {
             rescue.leader.broker == self.leader
-                && (is_unclean || rescue.proof == Proof::Contains)
-                && log(self.leader).replaces(&log(rescue.choice.broker), rescue.proof)
+                && rescue.proof == Proof::Contains
+                && log(self.leader).replaces(&log(rescue.choice.broker))
                 && !log(self.leader).has_visible_hole(&log(rescue.choice.broker))
         };
         (is_unclean || self.claim == Claim::Known) && self.rescue.as_ref().is_none_or(is_proven)

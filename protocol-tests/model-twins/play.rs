@@ -6,7 +6,6 @@ use kraftd_core::records::{
     ConfigRecord, FeatureLevelRecord, PartitionRecord, Record, TopicRecord,
 };
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
-use kraftd_core::types::proof::Proof;
 use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
 use crate::answers;
@@ -57,8 +56,6 @@ pub(crate) struct Fate {
     pub has_rescuer_failed: bool,
     /// The same for the rescues of all partitions.
     pub has_any_rescuer_failed: bool,
-    /// The messages that the leader of an unclean rescue had deleted.
-    pub trimmed: Messages,
     /// The holes of the leader of a rescue. One that a check could find makes the rescue unproven.
     pub in_holes: Messages,
     /// What the retention of the last leader had deleted when that broker led again.
@@ -331,13 +328,9 @@ impl Play<'_> {
             let log = |id| replica(id).truth(&self.histories[at]);
             let fate = &mut self.fates[at];
             fate.unproven += usize::from(!election.is_lawful(self.variant.allows_unclean, log));
-            let proof = election.rescue.map(|rescue| rescue.proof);
-            if proof.is_some() {
+            if election.rescue.is_some() {
                 fate.rescuer = Some(election.leader);
                 fate.in_holes |= replica(election.leader).missing;
-            }
-            if proof == Some(Proof::Outdated) {
-                fate.trimmed |= replica(election.leader).deleted;
             }
         }
     }

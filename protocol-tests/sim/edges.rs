@@ -188,7 +188,7 @@ impl Edge {
                 Comparison::Claims => "a returning leader keeps its claim, and a removed one not",
             },
             Self::LoadingBrokers => "a power cut waits for cold and loading brokers, and no others",
-            Self::Proofs => "the proofs hold for random histories of a partition",
+            Self::Proofs => "the proof holds for random histories of a partition",
             Self::Ward(scene) => match scene {
                 Ward::HungDisk => "a broker with a hung disk is fenced until it is well",
                 Ward::HungFiles => "a broker with hung data files is fenced until it is well",

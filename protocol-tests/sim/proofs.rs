@@ -1,12 +1,13 @@
-//! The two proofs on random histories of one partition. A whole cluster needs many seeds for a
-//! log that compaction or retention has made look like a prefix; here it takes a moment.
+//! The proof and the judgement of `kraftd elect` on random histories of one partition. A whole
+//! cluster needs many seeds for a log that compaction or retention has made look like a prefix;
+//! here it takes a moment.
 
 use kraftd_core::types::SplitMix;
 use kraftd_core::types::damage::damage;
 use kraftd_core::types::holes::find_veto;
 use kraftd_core::types::log_end::LogEnd;
 use kraftd_core::types::log_end::Questions;
-use kraftd_core::types::proof::{Open, Proof, prove};
+use kraftd_core::types::proof::{Open, is_more_complete};
 
 use crate::brokers::replica::{Message, Replica};
 use crate::laws::{Counts, overrulings_proven};
@@ -14,6 +15,7 @@ use crate::shared::true_log::TrueLog;
 
 const HISTORIES: usize = 3_000;
 const VETOED: &str = "hole vetoes a proof";
+const OUTDATED: &str = "elect finds an outdated log";
 
 /// Leaders follow each other in any order, as with unclean elections.
 fn history(rng: &mut SplitMix) -> [TrueLog; 3] {
@@ -95,49 +97,81 @@ pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
         let logs = history(rng);
         for (rival, choice) in [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)] {
             let (rival, choice) = (&logs[rival], &logs[choice]);
-            for is_unclean in [false, true] {
-                let proof_and_veto = |one: &LogEnd, other: &LogEnd| {
-                    let proof = prove(one, other, is_unclean)?;
-                    Ok((proof, proof.is_some() && find_veto(one, other)?.is_some()))
-                };
-                match settle([rival, choice], proof_and_veto) {
-                    Some((Some(proof), true)) => {
-                        // `kraftd rehearse` checks a rescue record with the proof alone.
-                        law!(
-                            rival.replaces(choice, proof),
-                            "{proof:?} does not let {rival:?} replace {choice:?}"
-                        );
-                        law!(
-                            overrulings_proven::may_be_vetoed(rival, choice),
-                            "{rival:?} is intact, but vetoed for {choice:?}"
-                        );
-                        *counts.entry(VETOED).or_default() += 1;
-                    }
-                    Some((Some(proof), false)) => {
-                        let event = overrulings_proven::holds((rival, choice), proof, is_unclean);
-                        *counts.entry(event).or_default() += 1;
-                    }
-                    Some((None, _)) => overrulings_proven::is_no_better(rival, choice),
-                    None => {}
-                }
+            let events = [check_proof(rival, choice), check_damage(rival, choice)];
+            for event in events.into_iter().flatten() {
+                *counts.entry(event).or_default() += 1;
             }
-            // `kraftd elect` also takes an equal log.
-            let mut longer = rival.clone();
-            longer
-                .entries
-                .extend(rival.entries.last().or_else(|| choice.entries.last()));
-            let is_covered = rival.entries.is_empty() && choice.entries.is_empty()
-                || longer.replaces(choice, Proof::Contains)
-                || rival.replaces(choice, Proof::Outdated);
-            law!(
-                is_covered || settle([rival, choice], damage) != Some(None),
-                "elect sees no damage in {rival:?} for {choice:?}"
-            );
-            law!(
-                !overrulings_proven::has_evident_hole(rival, choice)
-                    || settle([rival, choice], damage) != Some(None),
-                "elect sees no hole in {rival:?} for {choice:?}"
-            );
         }
     }
+}
+
+/// What the controller concludes from two logs. Returns an event to count.
+fn check_proof(rival: &TrueLog, choice: &TrueLog) -> Option<&'static str> {
+    let proof_and_veto = |one: &LogEnd, other: &LogEnd| {
+        let has_proof = is_more_complete(one, other)?;
+        Ok((has_proof, has_proof && find_veto(one, other)?.is_some()))
+    };
+    let (has_proof, is_vetoed) = settle([rival, choice], proof_and_veto)?;
+    if !has_proof {
+        overrulings_proven::is_no_better(rival, choice);
+        return None;
+    }
+    if !is_vetoed {
+        return Some(overrulings_proven::holds(rival, choice));
+    }
+
+    // `kraftd rehearse` checks a rescue record with the proof alone.
+    law!(
+        rival.replaces(choice),
+        "{rival:?} has a false proof against {choice:?}"
+    );
+    law!(
+        overrulings_proven::may_be_vetoed(rival, choice),
+        "{rival:?} is intact, but vetoed for {choice:?}"
+    );
+    Some(VETOED)
+}
+
+/// What `kraftd elect` concludes from two logs. Returns an event to count.
+fn check_damage(rival: &TrueLog, choice: &TrueLog) -> Option<&'static str> {
+    let damage = settle([rival, choice], damage)?;
+    let is_favoured = damage.as_ref().is_none_or(|damage| damage.seems_outdated);
+    law!(
+        !is_favoured || !overrulings_proven::has_evident_hole(rival, choice),
+        "elect sees no hole in {rival:?} for {choice:?}"
+    );
+
+    let Some(damage) = damage else {
+        // `kraftd elect` also takes an equal log.
+        let mut longer = rival.clone();
+        let last = rival.entries.last().or_else(|| choice.entries.last());
+        longer.entries.extend(last);
+        law!(
+            last.is_none() || longer.replaces(choice),
+            "elect sees no damage in {rival:?} for {choice:?}"
+        );
+        return None;
+    };
+
+    if !damage.seems_outdated {
+        return None;
+    }
+    law!(
+        is_outdated(choice, rival),
+        "elect takes {choice:?} for outdated beside {rival:?}"
+    );
+    Some(OUTDATED)
+}
+
+/// Whether only `newer` has committed messages after the logs diverge, as far as they show it.
+fn is_outdated(log: &TrueLog, newer: &TrueLog) -> bool {
+    let shared = newer.shared(log);
+    let last_epoch = |log: &TrueLog| log.entries.last().map(|entry| entry.epoch);
+    let has_committed = |log: &TrueLog| log.watermark > shared.max(log.start);
+    let hides_parting = |log: &TrueLog| {
+        log.start > shared || log.entries.get(shared).is_some_and(|entry| entry.is_unseen)
+    };
+    last_epoch(newer) >= last_epoch(log)
+        && has_committed(newer)
+        && (!has_committed(log) || hides_parting(newer) || hides_parting(log))
 }

@@ -231,7 +231,7 @@ impl Scenario {
     /// Some of the seeds after the fixed ones run a script.
     pub(crate) fn of_seed(seed: u64) -> Option<Self> {
         let ward = Ward::of_seed(seed).map(|it| Self::Edge(Edge::Ward(it)));
-        // Random faults rarely give a proof that Kafka's choice is outdated.
+        // Random faults rarely give a log that only looks like a prefix of another.
         let proofs = (seed % 1_000 == 513).then_some(Self::Edge(Edge::Proofs));
         let second = (seed % 500 == 413).then_some(Self::Edge(Edge::SecondProcess));
         let own_writes = (seed % 1_000 == 741).then_some(Self::Edge(Edge::OwnWrites));

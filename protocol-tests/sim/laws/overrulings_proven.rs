@@ -1,35 +1,28 @@
-//! Another replica than Kafka's choice leads only if one of the two proofs holds for the true logs.
+//! Another replica than Kafka's choice leads only if the proof holds for the true logs.
 //! This law has no exception. It reads the messages, not the numbers in the brokers' answers.
 //! Nor does a replica lead whose hole the last shared message or the sizes of the logs reveal.
 //!
 //! In return, a replica that plainly has all messages of the leader and more is not ignored.
 
-use kraftd_core::types::proof::Proof;
-
 use crate::shared::true_log::TrueLog;
 
-/// Returns an event to count. In an election that `is_unclean`, Kafka's choice is merely the first
-/// running replica.
-pub(crate) fn holds(
-    (leader, choice): (&TrueLog, &TrueLog),
-    proof: Proof,
-    is_unclean: bool,
-) -> &'static str {
+/// Returns an event to count.
+pub(crate) fn holds(leader: &TrueLog, choice: &TrueLog) -> &'static str {
     law!(
-        leader.replaces(choice, proof) && (is_unclean || proof == Proof::Contains),
-        "{proof:?} does not let {leader:?} replace {choice:?}"
+        leader.replaces(choice),
+        "{leader:?} replaces {choice:?} without a proof"
     );
     law!(
         !has_evident_hole(leader, choice),
         "{leader:?} replaces {choice:?} despite its hole"
     );
-    match proof {
-        _ if !leader.lacks_of(choice).is_empty() => "comparison misses an invisible hole",
-        Proof::Outdated => "comparison replaces an outdated log",
-        Proof::Contains if choice.entries.is_empty() => {
-            "comparison saves messages from an empty log"
-        }
-        Proof::Contains => "comparison saves messages from a short log",
+
+    if !leader.lacks_of(choice).is_empty() {
+        "comparison misses an invisible hole"
+    } else if choice.entries.is_empty() {
+        "comparison saves messages from an empty log"
+    } else {
+        "comparison saves messages from a short log"
     }
 }
 
@@ -41,7 +34,7 @@ fn are_epochs_known(rival: &TrueLog, choice: &TrueLog) -> bool {
 
 pub(crate) fn has_evident_hole(rival: &TrueLog, choice: &TrueLog) -> bool {
     rival.has_visible_hole(choice)
-        && (are_epochs_known(rival, choice) || rival.replaces(choice, Proof::Contains))
+        && (are_epochs_known(rival, choice) || rival.replaces(choice))
 }
 
 /// An intact rival fails the checks only if the logs diverge earlier than their epochs prove. In a
@@ -69,7 +62,7 @@ pub(crate) fn is_no_better(other: &TrueLog, leader: &TrueLog) {
         log.start == 0 && !log.is_compacted && log.entries.iter().all(|entry| !entry.is_unseen)
     };
     law!(
-        !(is_plain(other) && is_plain(leader) && other.replaces(leader, Proof::Contains))
+        !(is_plain(other) && is_plain(leader) && other.replaces(leader))
             || has_any_gap(other),
         "{leader:?} leads, and erases messages of {other:?}"
     );

@@ -8,7 +8,7 @@ use super::tagged::{self, nullable, small};
 use crate::types::Uuid;
 use crate::types::ids::{base64url, parse_base64url};
 use crate::types::log_end::{Details, EpochEnd, LogEnd};
-use crate::types::proof::{Proof, prove_with_reported_epochs};
+use crate::types::proof::{Proof, is_more_complete, seems_outdated_by_reported_epochs};
 
 const VERSION: u64 = 1;
 
@@ -63,8 +63,14 @@ impl Rescue {
     /// Whether the evidence gives the proof.
     #[must_use]
     pub fn is_proven(&self) -> bool {
-        prove_with_reported_epochs(&self.leader.log, &self.choice.log, self.is_unclean)
-            == Ok(Some(self.proof))
+        let leader = &self.leader.log;
+        let choice = &self.choice.log;
+        match self.proof {
+            Proof::Contains => is_more_complete(leader, choice) == Ok(true),
+            Proof::Outdated => {
+                self.is_unclean && seems_outdated_by_reported_epochs(leader, choice) == Ok(true)
+            }
+        }
     }
 
     /// Describes the ends of both logs, for a message.
@@ -165,6 +171,32 @@ pub(crate) mod tests {
             leader: candidate(2, 100),
             choice: candidate(1, 50),
         }
+    }
+
+    /// The field that kraftd 0.9.0 writes if the choice has a longer tail of an older epoch.
+    #[test]
+    fn stored_record_of_an_outdated_choice_is_checked_by_the_rule_of_its_release() {
+        let candidate = |broker, end, last_epoch, watermark, epoch_ends| {
+            json!({
+                "broker": broker, "startOffset": 0, "endOffset": end, "firstEpoch": 0,
+                "lastEpoch": last_epoch, "highWatermark": watermark, "mayBeCompacted": false,
+                "epochEnds": epoch_ends, "firstRetained": null,
+            })
+        };
+        let is_proven = |is_unclean: bool, watermark_of_choice| {
+            let fields = json!({
+                "version": 1, "topicId": base64url(Uuid::from_u128(7)), "partition": 0,
+                "proof": "outdated", "unclean": is_unclean,
+                "leader": candidate(2, 100, 1, 100, json!([[0, 0, 50]])),
+                "choice": candidate(1, 250, 0, watermark_of_choice, json!([])),
+            });
+            let record = tagged::record([(tagged::RESCUE, fields)]);
+            Rescue::of(&record).unwrap().is_proven()
+        };
+
+        assert!(is_proven(true, 50));
+        assert!(!is_proven(false, 50), "a clean election");
+        assert!(!is_proven(true, 51), "a committed tail");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::holes::{Veto, find_veto};
 use super::log_end::LogEnd;
-use super::proof::{Open, Pair, prove};
+use super::proof::{Open, Pair, is_more_complete, seems_outdated};
 
 /// What the election of one replica does to the log of another one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +18,9 @@ pub struct Damage {
     /// Whether the answers show where the logs diverge. If not, `dropped` is empty if the epochs
     /// show no difference, and else the whole log.
     pub is_compared: bool,
+    /// Whether the other replica [seems outdated](seems_outdated), so that the `dropped` messages
+    /// were probably never committed.
+    pub seems_outdated: bool,
     /// Why the elected replica may lack messages at unknown offsets. `dropped` is then the whole
     /// log.
     pub veto: Option<Veto>,
@@ -32,31 +35,35 @@ impl Damage {
             trimmed: 0..0,
             revived: 0..0,
             is_compared: false,
+            seems_outdated: false,
             veto: None,
         }
     }
 }
 
 /// What the election of `rival` does to the log of `choice`. `None` if `rival` equals `choice`, or
-/// replaces it in an unclean election.
+/// has all its messages and more.
 ///
 /// # Errors
 /// A fact is missing.
 pub fn damage(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
-    if let Some(damage) = damage_by_offsets(rival, choice)? {
-        return Ok(Some(damage));
+    let damage = damage_by_offsets(rival, choice)?;
+    if damage.as_ref().is_some_and(|damage| !damage.seems_outdated) {
+        return Ok(damage);
     }
 
-    // Offsets and epochs show no damage, but they would not show a hole either.
-    let veto = find_veto(rival, choice)?;
-    Ok(veto.map(|veto| Damage {
+    // Offsets and epochs speak for the rival, but they would not show a hole.
+    let Some(veto) = find_veto(rival, choice)? else {
+        return Ok(damage);
+    };
+    Ok(Some(Damage {
         veto: Some(veto),
         ..Damage::of_whole_log(choice)
     }))
 }
 
 fn damage_by_offsets(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, Open> {
-    if prove(rival, choice, true)?.is_some() {
+    if is_more_complete(rival, choice)? {
         return Ok(None);
     }
 
@@ -74,6 +81,7 @@ fn damage_by_offsets(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Damage>, 
         is_compared: is_prefix
             || !(rival.has_records() && choice.has_records())
             || shared_end.is_some_and(|end| end < choice.end),
+        seems_outdated: !is_prefix && seems_outdated(rival, choice)?,
         veto: None,
     };
 

@@ -124,7 +124,7 @@ fn check_sizes(rival: &LogEnd, choice: &LogEnd) -> Result<(), Unpassed> {
 
 /// Checks that `rival` has the last message that `choice` has below `shared_end`.
 fn check_last_message(rival: &LogEnd, choice: &LogEnd, shared_end: i64) -> Result<(), Unpassed> {
-    // The proofs decide about messages that a replica has deleted on purpose.
+    // The proof decides about messages that a replica has deleted on purpose.
     let shared_start = rival.start.max(choice.start);
     if shared_end <= shared_start {
         return Ok(());

@@ -20,7 +20,7 @@ pub struct LogEnd {
     pub details: Option<Box<Details>>,
 }
 
-/// What the proofs need beyond the offsets. The epochs take a Fetch, which counts against the
+/// What a proof needs beyond the offsets. The epochs take a Fetch, which counts against the
 /// quotas of the controller's principal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {

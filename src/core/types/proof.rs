@@ -18,12 +18,13 @@ use super::log_end::{Details, EpochEnd, LogEnd, Question};
 /// unrelated.
 const EPOCHS_MAX: usize = 8;
 
+/// The reason that a rescue record names for its election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proof {
     /// The rival has all messages of the choice, and more.
     Contains,
-    /// The rival has committed messages that the choice lacks. The other messages of the choice are
-    /// not known as committed, or the rival has deleted them.
+    /// The choice [seems outdated](seems_outdated). Only kraftd 0.9.0 and older have elected for
+    /// this reason, which can erase messages that Kafka's election keeps.
     Outdated,
 }
 
@@ -46,41 +47,48 @@ pub struct Open {
     pub choice: Option<Question>,
 }
 
-/// The proof with which `rival` replaces `choice`. In an election that `is_unclean`, the choice is
-/// merely the first running replica.
+/// Whether `rival` has all messages of `choice`, and more. Nothing else lets it replace the choice,
+/// also in an unclean election: its election then erases no message that Kafka's would keep.
 ///
 /// # Errors
 /// A fact is missing.
-pub fn prove(rival: &LogEnd, choice: &LogEnd, is_unclean: bool) -> Result<Option<Proof>, Open> {
-    let proof = prove_with_reported_epochs(rival, choice, is_unclean)?;
-    if proof == Some(Proof::Outdated) && Pair::new(rival, choice)?.may_hide_shared_epoch()? {
-        return Ok(None);
+pub fn is_more_complete(rival: &LogEnd, choice: &LogEnd) -> Result<bool, Open> {
+    if rival.end <= choice.end {
+        return Ok(false);
     }
-    Ok(proof)
+
+    let pair = Pair::new(rival, choice)?;
+    Ok(pair.revived()?.is_empty() && pair.is_prefix()? && pair.trimmed()?.is_empty())
 }
 
-/// Like [`prove`], but assumes that compaction has hidden no shared epoch. Every rescue record must
-/// pass this, whichever release has written it.
-pub(crate) fn prove_with_reported_epochs(
+/// Whether `rival` has committed messages after the logs diverge, while `choice` has none that are
+/// known as committed. That is only a reason to recommend the rival to an operator, because the
+/// high watermark of the choice can be some seconds old.
+///
+/// # Errors
+/// A fact is missing.
+pub fn seems_outdated(rival: &LogEnd, choice: &LogEnd) -> Result<bool, Open> {
+    Ok(seems_outdated_by_reported_epochs(rival, choice)?
+        && !Pair::new(rival, choice)?.may_hide_shared_epoch()?)
+}
+
+/// Like [`seems_outdated`], but assumes that compaction has hidden no shared epoch. Every stored
+/// record of [`Proof::Outdated`] passes this, whichever release has written it.
+pub(crate) fn seems_outdated_by_reported_epochs(
     rival: &LogEnd,
     choice: &LogEnd,
-    is_unclean: bool,
-) -> Result<Option<Proof>, Open> {
-    let is_longer = rival.end > choice.end;
-    let may_be_outdated = is_unclean && rival.has_records() && choice.has_records();
-    if !is_longer && !may_be_outdated {
-        return Ok(None);
+) -> Result<bool, Open> {
+    if !rival.has_records() || !choice.has_records() {
+        return Ok(false);
     }
+
     let pair = Pair::new(rival, choice)?;
-    Ok(if !pair.revived()?.is_empty() {
-        None
-    } else if is_longer && pair.is_prefix()? && pair.trimmed()?.is_empty() {
-        Some(Proof::Contains)
-    } else if may_be_outdated && pair.is_outdated()? {
-        Some(Proof::Outdated)
-    } else {
-        None
-    })
+    Ok(pair.revived()?.is_empty() && pair.is_outdated()?)
+}
+
+/// Demands the details of both logs, which include their last epochs.
+pub(crate) fn require_details(rival: &LogEnd, choice: &LogEnd) -> Result<(), Open> {
+    Pair::new(rival, choice).map(drop)
 }
 
 #[derive(Clone, Copy)]

@@ -9,7 +9,7 @@ use kraftd_core::image::FoundPartition;
 use kraftd_core::types::damage::{Damage, damage};
 use kraftd_core::types::holes::find_veto;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
-use kraftd_core::types::proof::prove;
+use kraftd_core::types::proof::is_more_complete;
 use kraftd_core::types::{NodeId, Uuid};
 
 use super::guards::OverridableObstacle;
@@ -334,7 +334,7 @@ impl PartitionElection {
     fn would_overrule(&self, rival: i32, choice: i32) -> bool {
         let logs = self.log_of(rival).zip(self.log_of(choice));
         logs.is_some_and(|(rival_log, choice_log)| {
-            matches!(prove(rival_log, choice_log, true), Ok(Some(_)))
+            is_more_complete(rival_log, choice_log) == Ok(true)
                 && find_veto(rival_log, choice_log) == Ok(None)
         })
     }

@@ -75,9 +75,11 @@ impl PartitionElection {
             && !candidate.is_new
             && !self.follows_lossy_election;
 
+        // The high watermarks can show the same without the ISR history: `candidate` has committed
+        // other messages at those offsets. They never excuse the loss of the oldest messages.
         candidate_log.last_epoch > other_log.last_epoch
             && damage.trimmed.is_empty()
             && damage.revived.is_empty()
-            && (damage.dropped.is_empty() || is_tail_uncommitted)
+            && (damage.dropped.is_empty() || is_tail_uncommitted || damage.seems_outdated)
     }
 }

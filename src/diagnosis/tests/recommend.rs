@@ -124,6 +124,25 @@ fn message_in_flight_does_not_outweigh_later_writes() {
     }
 }
 
+/// The metadata log does not show who left the ISR first, but broker 2 has committed its messages.
+#[test]
+fn newer_of_two_diverged_logs_is_only_recommended() {
+    let cluster = outage(&[[2, 1, 3]], 3);
+    let mut logs = in_flight();
+    logs[1].details.as_mut().unwrap().watermark = 4;
+    let cost = "Electing broker 2 erases the newest messages that broker 1 has, at offset 2.\n";
+    expect(&cluster, &logs, Some(2), cost);
+
+    let mut trimmed = logs.clone();
+    trimmed[1].start = 1;
+    expect(&cluster, &trimmed, None, "erases the oldest");
+
+    // For the last shared offset, the broker returns the batch after its hole.
+    let mut holed = logs;
+    holed[1].details.as_mut().unwrap().batches[1].1 = batch_at(2, 1).1;
+    expect(&cluster, &holed, None, "has a gap where the other log");
+}
+
 #[test]
 fn known_loss_differs_from_logs_that_cannot_be_compared() {
     let (cluster, logs) = (outage(&[[2, 3]], 3), [log(&[0]), log(&[0, 1])]);

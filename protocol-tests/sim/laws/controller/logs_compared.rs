@@ -431,9 +431,8 @@ fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue, leader: i32) -> &'
         "choice: {rescue:?} in {:?}: {wait:?}",
         found.old
     );
-    let is_unclean =
-        (found.allows_unclean() || wait.is_requested) && !found.old.isr.contains(&choice);
-    overrulings_proven::holds(logs.expect("both have answered"), rescue.proof, is_unclean)
+    let (leader_log, choice_log) = logs.expect("both have answered");
+    overrulings_proven::holds(leader_log, choice_log)
 }
 
 /// An election that only a comparison can explain.

@@ -39,8 +39,8 @@
 //!   long as the registered process sends heartbeats.
 //! * **`log_comparison`.** Kafka elects without looking at the logs. If its choice may lack
 //!   committed messages, kraftd keeps the partition offline while it queries the replicas. It
-//!   elects another replica only on proof that this one has a better log, but then also one outside
-//!   of the ISR and the ELR, and also in a topic that forbids unclean elections.
+//!   elects another replica only on proof that it has all messages of that choice and more, but then
+//!   also one outside of the ISR and the ELR, and also in a topic that forbids unclean elections.
 //! * **`sick_brokers`.** Kafka keeps a broker as a leader for as long as it sends heartbeats.
 //!   kraftd reports one whose disk hangs, or whose followers cannot reach it. With `failover`, it
 //!   moves that broker's leaders in clean elections, takes it out of ISRs, keeps a hung one fenced,

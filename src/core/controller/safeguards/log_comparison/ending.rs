@@ -2,7 +2,7 @@
 //! controller's log and in the metrics.
 
 use super::comparator::LogComparator;
-use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates};
+use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates, has_proof};
 use crate::controller::partitions::election::ElectionBasis;
 use crate::controller::safeguards::DecisionDraft;
 use crate::controller::safeguards::broker_access::BrokerLogQueries;
@@ -12,7 +12,7 @@ use crate::records::comparison::{Compared, Comparison, Doubt, Standing};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::NodeId;
 use crate::types::holes::{Veto, find_veto};
-use crate::types::proof::{Proof, prove};
+use crate::types::proof::Proof;
 
 /// Counts the elections that have taken place after a log comparison, for the metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,8 +30,6 @@ pub(super) struct ComparisonEnding<'a> {
     claim: ElectionBasis,
     candidates: ElectionCandidates<'a>,
     leader: i32,
-    /// `None` if the leader is the replica that Kafka would elect.
-    proof: Option<Proof>,
 }
 
 impl<'a> ComparisonEnding<'a> {
@@ -42,17 +40,21 @@ impl<'a> ComparisonEnding<'a> {
         candidates: ElectionCandidates<'a>,
         verdict: &ComparisonVerdict,
     ) -> Self {
-        let (leader, proof) = match *verdict {
-            ComparisonVerdict::ElectBetterReplica { broker, proof } => (broker, Some(proof)),
-            _ => (candidates.choice.broker, None),
+        let leader = match *verdict {
+            ComparisonVerdict::ElectBetterReplica { broker } => broker,
+            _ => candidates.choice.broker,
         };
         Self {
             found,
             claim,
             candidates,
             leader,
-            proof,
         }
+    }
+
+    /// Whether the leader is another replica than the one that Kafka would elect.
+    const fn is_rescue(&self) -> bool {
+        self.leader != self.candidates.choice.broker
     }
 
     /// Adds the record of the comparison and that of the election to `draft`, and counts them.
@@ -67,7 +69,7 @@ impl<'a> ComparisonEnding<'a> {
         let is_incomplete = candidates.all().any(|replica| replica.log.is_none());
         counts.compared += 1;
         counts.incomplete += u64::from(is_incomplete);
-        counts.overruled += u64::from(self.proof.is_some());
+        counts.overruled += u64::from(self.is_rescue());
         for replica in candidates.all() {
             access.on_election_concluded(comparator.view, NodeId(replica.broker), self.found.key());
         }
@@ -124,7 +126,7 @@ fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
     if let Some(doubt) = comparison.doubt().filter(|doubt| *doubt != Doubt::Down) {
         let name = found.topic.name();
         let index = found.index;
-        let role = if ending.proof.is_some() {
+        let role = if ending.is_rescue() {
             "broker"
         } else {
             "Kafka's default candidate"
@@ -135,10 +137,10 @@ fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
         );
     }
 
-    let Some(proof) = ending.proof else {
+    if !ending.is_rescue() {
         return comparison.record(None).at(0);
-    };
-    let rescue = report_overruled_election(ending, proof);
+    }
+    let rescue = report_overruled_election(ending);
     comparison.record(Some(&rescue)).at(0)
 }
 
@@ -197,10 +199,10 @@ fn classify_replica(
 
     let is_unclean = claim == ElectionBasis::FirstAvailable;
     let has_more = log.end > leader_log.end || log.seems_newer_than(leader_log);
-    let proof = prove(log, choice_log, is_unclean);
+    let proof = has_proof(log, choice_log, claim);
     let veto = match proof {
-        Ok(Some(_)) => find_veto(log, choice_log),
-        Ok(None) => Ok(None),
+        Ok(true) => find_veto(log, choice_log),
+        Ok(false) => Ok(None),
         Err(open) => Err(open),
     };
     // In an unclean election, even a shorter log can have the newer messages.
@@ -208,7 +210,7 @@ fn classify_replica(
 
     if !has_more && !has_open_questions {
         (Standing::Answered, None)
-    } else if !replica.can_lead && proof != Ok(None) {
+    } else if !replica.can_lead && proof != Ok(false) {
         (Standing::Down, None)
     } else if has_open_questions {
         (Standing::Unfinished, None)
@@ -219,7 +221,7 @@ fn classify_replica(
 
 /// Logs that the leader is elected instead of the replica that Kafka would elect. Returns both
 /// replicas' answers and the proof, for the metadata record.
-fn report_overruled_election(ending: &ComparisonEnding<'_>, proof: Proof) -> Rescue {
+fn report_overruled_election(ending: &ComparisonEnding<'_>) -> Rescue {
     let found = ending.found;
     let leader = ending.leader;
     let candidates = &ending.candidates;
@@ -240,7 +242,7 @@ fn report_overruled_election(ending: &ComparisonEnding<'_>, proof: Proof) -> Res
     Rescue {
         topic_id: found.topic.id(),
         partition: index.0,
-        proof,
+        proof: Proof::Contains,
         is_unclean: ending.claim != ElectionBasis::InIsrOrElr,
         leader: evidence_of(leader),
         choice: evidence_of(choice),

@@ -10,8 +10,8 @@
 //! 2. `comparisons` keeps it as a `waiting_election`, and has `broker_access` query the replicas.
 //!    `deadlines` limits how long it waits for each of them.
 //! 3. `verdict` names the leader: Kafka's choice, unless a rival has a
-//!    [proof](crate::types::proof) that its log is better, and shows that it has the last message
-//!    of Kafka's choice. Electing a rival is called a *rescue*.
+//!    [proof](crate::types::proof) that it has all messages of Kafka's choice and more, and
+//!    returns the last of them. Electing a rival is called a *rescue*.
 //! 4. `comparator` builds the record of the election, and `ending` a record of the evidence.
 //!
 //! An election is *on hold* if Kafka's choice is on a replaced disk (see `replaced_disks`). It then

@@ -3,7 +3,7 @@
 use crate::controller::partitions::election::ElectionBasis;
 use crate::types::holes::{compare_sizes, find_veto};
 use crate::types::log_end::{LogEnd, Question};
-use crate::types::proof::{Open, Proof, prove};
+use crate::types::proof::{Open, is_more_complete, require_details};
 
 /// A replica on a registered broker, with what a deferred election knows of its log.
 #[derive(Clone, Copy, Debug)]
@@ -49,8 +49,8 @@ pub(super) enum ComparisonVerdict {
     Wait(Vec<MissingAnswer>),
     /// The replica that Kafka would elect becomes the leader.
     ElectKafkaChoice,
-    /// Another replica becomes the leader, because it has a proof of a better log.
-    ElectBetterReplica { broker: i32, proof: Proof },
+    /// Another replica becomes the leader, because it provably has a more complete log.
+    ElectBetterReplica { broker: i32 },
     /// The replica that Kafka would elect can no longer lead, and no other has a provably better
     /// log, so the election starts over.
     StartOver,
@@ -60,7 +60,6 @@ pub(super) enum ComparisonVerdict {
 #[derive(Clone, Copy)]
 struct ReplicaWithBetterLog<'a> {
     broker: i32,
-    proof: Proof,
     log: &'a LogEnd,
 }
 
@@ -87,6 +86,21 @@ impl ReplicaWithBetterLog<'_> {
         };
         by_epoch.then(by_length).is_gt()
     }
+}
+
+/// Whether the offsets and epochs let `rival` replace `choice`, which Kafka would elect for the
+/// reason `claim`.
+pub(super) fn has_proof(
+    rival: &LogEnd,
+    choice: &LogEnd,
+    claim: ElectionBasis,
+) -> Result<bool, Open> {
+    // In an unclean election, even a shorter log can have the newer messages. It never leads, but
+    // the record of the comparison must report their loss, and only the epochs show it.
+    if claim == ElectionBasis::FirstAvailable && rival.has_records() && choice.has_records() {
+        require_details(rival, choice)?;
+    }
+    is_more_complete(rival, choice)
 }
 
 /// What the answers so far show of one rival, compared with the replica that Kafka would elect.
@@ -158,8 +172,8 @@ impl<'a> ElectionCandidates<'a> {
         match (best, missing) {
             (None, _) if !self.choice.can_lead => ComparisonVerdict::StartOver,
             (_, Some(missing)) => ComparisonVerdict::Wait(missing),
-            (Some(ReplicaWithBetterLog { broker, proof, .. }), None) => {
-                ComparisonVerdict::ElectBetterReplica { broker, proof }
+            (Some(ReplicaWithBetterLog { broker, .. }), None) => {
+                ComparisonVerdict::ElectBetterReplica { broker }
             }
             (None, None) => ComparisonVerdict::ElectKafkaChoice,
         }
@@ -183,15 +197,11 @@ impl<'a> ElectionCandidates<'a> {
                 [rival, choice].map(|replica| replica.log.is_none().then_some((replica, None)));
             return waiting_for(first_answers);
         };
-        let proof = match prove(
-            rival_log,
-            choice_log,
-            claim == ElectionBasis::FirstAvailable,
-        ) {
-            Ok(Some(proof)) => proof,
-            Ok(None) => return waiting_for([None, None]),
+        match has_proof(rival_log, choice_log, claim) {
+            Ok(true) => {}
+            Ok(false) => return waiting_for([None, None]),
             Err(open) => return waiting_for(answers_to(open)),
-        };
+        }
 
         // This replica has the better log, but its broker has stopped since it answered. It may
         // return in time.
@@ -205,7 +215,6 @@ impl<'a> ElectionCandidates<'a> {
             Ok(None) => RivalAssessment {
                 better: Some(ReplicaWithBetterLog {
                     broker: rival.broker,
-                    proof,
                     log: rival_log,
                 }),
                 needed: [None, None],

@@ -213,7 +213,7 @@ fn verdict(
         is_denied: false,
     }) {
         ComparisonVerdict::ElectKafkaChoice => Verdict::Elect(1),
-        ComparisonVerdict::ElectBetterReplica { broker, .. } => Verdict::Elect(broker),
+        ComparisonVerdict::ElectBetterReplica { broker } => Verdict::Elect(broker),
         ComparisonVerdict::StartOver => Verdict::StartOver,
         ComparisonVerdict::Wait(missing) => {
             let mut ids = Vec::from_iter(missing.iter().map(|answer| answer.broker));
