@@ -179,6 +179,23 @@ impl TrueLog {
         (lacks_last && !has_last_offset) || (is_prefix && is_smaller)
     }
 
+    /// The ids of the messages that this replica erases if `leader` is elected, but would keep if
+    /// `choice` were. Expired messages do not count.
+    ///
+    /// A follower truncates its log where it diverges from the leader's, and adopts the leader's
+    /// log start. The messages in its own holes count too, because another copy can have them.
+    pub(crate) fn erased_only_by(&self, leader: &Self, choice: &Self) -> Vec<i64> {
+        let kept_under = |elected: &Self| self.start.max(elected.start)..self.shared(elected);
+        let kept_under_leader = kept_under(leader);
+
+        kept_under(choice)
+            .filter(|offset| !kept_under_leader.contains(offset))
+            .map(|offset| choice.entries[offset])
+            .filter(|entry| !entry.is_expired)
+            .map(|entry| entry.id)
+            .collect()
+    }
+
     /// Whether this log has a message that `choice` has deleted before it expired.
     fn revives_messages_of(&self, choice: &Self) -> bool {
         self.kept()

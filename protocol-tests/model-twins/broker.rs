@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::controller::{Reply, Request};
 use kraftd_core::image::{Image, Partition};
-use kraftd_core::types::{NodeId, PortState, Uuid};
+use kraftd_core::types::{Instant, NodeId, PortState, Uuid};
 
 use crate::controller::Controller;
 use crate::logs::{Messages, Replica, TOPIC, older};
@@ -47,6 +47,15 @@ pub(crate) enum Process {
     Silent,
 }
 
+/// How a broker's process has ended without a shutdown.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Death {
+    /// The broker epoch of that process.
+    pub epoch: i64,
+    pub time: Instant,
+    pub is_of_host: bool,
+}
+
 #[derive(Clone, Default)]
 pub(crate) struct Broker {
     pub id: i32,
@@ -67,6 +76,10 @@ pub(crate) struct Broker {
     /// What its retention has deleted.
     pub expired: [Messages; 3],
     pub quirk: Quirk,
+    /// The last death of a process that was serving.
+    pub death: Option<Death>,
+    /// Until the next start, its host responds to no connection attempt.
+    is_host_dead: bool,
     /// The heartbeats until it has loaded its logs.
     loading: u32,
     /// The heartbeats until it answers a query.
@@ -95,6 +108,7 @@ impl Broker {
 
     pub(crate) const fn port(&self) -> PortState {
         match self.process {
+            _ if self.is_host_dead => PortState::Unknown,
             Process::Starting | Process::Loading | Process::Down => PortState::Refuses,
             _ => PortState::Accepts,
         }
@@ -108,12 +122,13 @@ impl Broker {
         while self.process != Process::Stopping
             && let Some(action) = self.planned.pop_front()
         {
-            if action == Action::Crash && self.serves() {
-                controller.observe(CrashSignal::Disconnected(NodeId(self.id)));
+            if matches!(action, Action::Crash | Action::LosePower) && self.serves() {
+                self.die(action, controller);
             }
+            self.is_host_dead = action == Action::LosePower;
             self.process = match action {
                 Action::Stop if self.serves() => Process::Stopping,
-                Action::Stop | Action::Crash => Process::Down,
+                Action::Stop | Action::Crash | Action::LosePower => Process::Down,
                 Action::Silence => Process::Silent,
                 _ if self.process == Process::Down => self.start(action, &controller.image),
                 _ => self.process,
@@ -121,6 +136,22 @@ impl Broker {
             if self.process == Process::Stopping {
                 self.heartbeat(controller);
             }
+        }
+    }
+
+    fn die(&mut self, how: Action, controller: &mut Controller<'_>) {
+        let is_of_host = how == Action::LosePower;
+        self.death = Some(Death {
+            epoch: self.epoch,
+            time: controller.now.instant,
+            is_of_host,
+        });
+
+        if is_of_host {
+            // After this heartbeat, the controller has missed none by the next step of the scene.
+            self.heartbeat(controller);
+        } else {
+            controller.observe(CrashSignal::Disconnected(NodeId(self.id)));
         }
     }
 

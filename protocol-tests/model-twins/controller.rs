@@ -13,6 +13,7 @@ use kraftd_core::types::log_end::{LogAnswer, LogEnds, LogQuery};
 use kraftd_core::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
 
 use crate::overrulings::Elections;
+use crate::overtakings::EarlyFencing;
 
 pub(crate) fn settings(lines: &[(&str, &str)]) -> Settings {
     let lines = lines
@@ -27,7 +28,9 @@ pub(crate) struct Controller<'a> {
     pub soft: SoftState,
     pub settings: &'a Settings,
     pub elections: Elections,
-    now: Now,
+    /// Since the last check.
+    pub early_fencings: Vec<EarlyFencing>,
+    pub now: Now,
 }
 
 impl<'a> Controller<'a> {
@@ -43,6 +46,7 @@ impl<'a> Controller<'a> {
             soft,
             settings,
             elections: Elections::default(),
+            early_fencings: Vec::new(),
             now,
         }
     }
@@ -112,7 +116,15 @@ impl<'a> Controller<'a> {
     }
 
     pub(crate) fn observe(&mut self, sign: CrashSignal) {
+        let broker = match &sign {
+            CrashSignal::Disconnected(broker) => *broker,
+            CrashSignal::Probed(probe, _) => probe.broker,
+        };
         let records = self.rule(|view, soft| signs::observe(view, soft, sign));
+        if !records.is_empty() {
+            let image = self.image.clone();
+            self.early_fencings.push(EarlyFencing { broker, image });
+        }
         self.append_all(&records);
     }
 

@@ -6,7 +6,7 @@ use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, PROTECTIONS, TRUSTED_DISKS}
 
 use crate::controller::settings;
 use crate::logs::Messages;
-use crate::play::{Fate, Stage};
+use crate::play::{Fate, Outcome, Stage};
 use crate::scene::{Action, Step};
 
 /// An outage that is longer by more heartbeat intervals is noticeable.
@@ -32,7 +32,10 @@ pub(crate) enum Harm {
     /// Only producers with `acks=1` had an acknowledgement.
     LostAppends,
     LostMessages,
+    // The laws without an exception.
     UnprovenOverruling,
+    OvertakenHost,
+    ErasedByElection,
 }
 
 /// A row of the table of exceptions in `docs/protection-rules.md`.
@@ -98,6 +101,31 @@ pub(crate) struct Cost {
     pub erased: usize,
     /// Heartbeat intervals without a leader, in partitions that get one under both controllers.
     pub outage: usize,
+    /// Scenes in which it has lost an `acks=all` message that both controllers have acknowledged,
+    /// and that the other has kept.
+    pub scenes_with_lost_messages: usize,
+    /// The same for a message that only its leader has acknowledged, as with `acks=1`.
+    pub scenes_with_lost_appends: usize,
+    /// Scenes in which it has lost an `acks=all` message that the other has not acknowledged.
+    pub scenes_with_lost_extra_writes: usize,
+}
+
+impl Cost {
+    fn of_scene(own: &Outcome, other: &Outcome) -> Self {
+        let mut cost = Self::default();
+        for (own, other) in own.partitions.iter().zip(&other.partitions) {
+            cost.erased += own.erased().count_ones() as usize;
+            cost.outage += own.outage * usize::from(own.has_leader && other.has_leader);
+
+            let lost_messages = own.lacks(other, own.acknowledged & other.acknowledged);
+            let lost_appends = own.lacks(other, own.appended & other.appended);
+            let lost_extra_writes = own.erased() & !other.acknowledged;
+            cost.scenes_with_lost_messages |= usize::from(lost_messages != 0);
+            cost.scenes_with_lost_appends |= usize::from(lost_appends != 0);
+            cost.scenes_with_lost_extra_writes |= usize::from(lost_extra_writes != 0);
+        }
+        cost
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -111,6 +139,9 @@ impl Costs {
         for (sum, more) in [(&mut self.kraftd, more.kraftd), (&mut self.java, more.java)] {
             sum.erased += more.erased;
             sum.outage += more.outage;
+            sum.scenes_with_lost_messages += more.scenes_with_lost_messages;
+            sum.scenes_with_lost_appends += more.scenes_with_lost_appends;
+            sum.scenes_with_lost_extra_writes += more.scenes_with_lost_extra_writes;
         }
     }
 }
@@ -119,13 +150,6 @@ impl Fate {
     /// The messages that this controller has acknowledged and lost.
     pub(crate) const fn erased(&self) -> Messages {
         self.acknowledged & !self.kept & !(self.expired | self.purged)
-    }
-
-    fn cost(&self, other: &Self) -> Cost {
-        Cost {
-            erased: self.erased().count_ones() as usize,
-            outage: self.outage * usize::from(self.has_leader && other.has_leader),
-        }
     }
 
     /// Those of `messages` that only `other` has kept, although it need not have deleted them.
@@ -230,9 +254,8 @@ struct Case<'a> {
 impl Case<'_> {
     /// A change of the minimum ISR counts too, because it can let one replica acknowledge alone.
     fn failure_count(&self) -> usize {
-        use Action::{ChangeMinIsr, Crash, Silence, Stop};
         let is_failure =
-            |step: &&Step| matches!(step.action, Stop | Crash | Silence | ChangeMinIsr);
+            |step: &&Step| step.action.ends_broker() || step.action == Action::ChangeMinIsr;
         self.steps.iter().filter(is_failure).count()
     }
 }
@@ -265,14 +288,14 @@ impl Judge {
             stage.play(&self.kraftd, steps),
             stage.play(&self.java, steps),
         );
+        costs.add(Costs {
+            kraftd: Cost::of_scene(&ours, &java),
+            java: Cost::of_scene(&java, &ours),
+        });
+
         let pairs = ours.partitions.iter().zip(&java.partitions).enumerate();
-        for (_, (ours, java)) in pairs.clone() {
-            costs.add(Costs {
-                kraftd: ours.cost(java),
-                java: java.cost(ours),
-            });
-        }
         let of_partitions = pairs.map(|(at, (ours, java))| match ours.harm(java) {
+            _ if ours.erased_by_election != 0 => Verdict::Worse(Harm::ErasedByElection),
             _ if ours.unproven > 0 => Verdict::Worse(Harm::UnprovenOverruling),
             None => java.harm(ours).map_or(Verdict::Equal, Verdict::Better),
             Some(harm) => {
@@ -289,6 +312,7 @@ impl Judge {
         let of_brokers = [
             (ours.running_brokers < java.running_brokers).then_some(Harm::StoppedBroker),
             (ours.logged_lines > java.logged_lines).then_some(Harm::FloodedLog),
+            ours.has_overtaken_host.then_some(Harm::OvertakenHost),
         ];
         let of_brokers = of_brokers.into_iter().flatten().map(Verdict::Worse);
         of_partitions

@@ -1,5 +1,6 @@
 //! Twins with model brokers: plays each scene under kraftd's defaults and under Java's rules, and
-//! compares what users get. A worse outcome needs a row in `docs/protection-rules.md`.
+//! compares what users get. A worse outcome needs a row in `docs/protection-rules.md`. The laws in
+//! `overrulings.rs` and `overtakings.rs` have no exception.
 //!
 //! ```text
 //! cargo test --test model-twins                  all scenes of 2 steps, and some longer ones
@@ -14,6 +15,7 @@ mod judge;
 mod logs;
 mod operator;
 mod overrulings;
+mod overtakings;
 mod play;
 mod scene;
 mod sick;
@@ -96,9 +98,14 @@ fn play_all(
     tally
 }
 
-/// Plays the scenes that continue `start`. Each worse outcome must have an exception.
-fn check(variants: impl Iterator<Item = Variant>, start: &[Step], strides: &[usize]) -> Tally {
-    let (judge, mut tally) = (&Judge::new(), Tally::new());
+/// Plays the scenes that continue `start`.
+fn play_variants(
+    judge: &Judge,
+    variants: impl Iterator<Item = Variant>,
+    start: &[Step],
+    strides: &[usize],
+) -> Tally {
+    let mut tally = Tally::new();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let variants = Vec::from_iter(variants.enumerate());
     // Some variants take five times as long as others, so each thread takes the next free one.
@@ -116,12 +123,10 @@ fn check(variants: impl Iterator<Item = Variant>, start: &[Step], strides: &[usi
             }
         }
     });
-    print(judge, &tally);
-    assert!(!tally.keys().any(|it| matches!(it, Verdict::Worse(_))));
     tally
 }
 
-/// One table in one piece, because two tests print at once.
+/// Prints in one piece, because other tests print at the same time.
 fn print(judge: &Judge, tally: &Tally) {
     let columns = |count: usize, usual: usize, Costs { kraftd, java }| {
         let numbers = [
@@ -157,12 +162,35 @@ fn print(judge: &Judge, tally: &Tally) {
         }
     }
     lines.push(columns(count, usual, costs) + " in all");
+    lines.extend(loss_table(costs));
     println!("{}", lines.join("\n"));
 }
 
+/// The counts of the README and of `docs/protection-rules.md`.
+fn loss_table(Costs { kraftd, java }: Costs) -> [String; 4] {
+    let row = |kraftd: usize, java: usize, what: &str| format!("{kraftd:>9}{java:>9} {what}");
+    [
+        "   kraftd     Java scenes in which this controller loses".to_owned(),
+        row(
+            kraftd.scenes_with_lost_messages,
+            java.scenes_with_lost_messages,
+            "an acks=all message that both have acknowledged, and that the other keeps",
+        ),
+        row(
+            kraftd.scenes_with_lost_appends,
+            java.scenes_with_lost_appends,
+            "an acks=1 message that both have acknowledged, and that the other keeps",
+        ),
+        row(
+            kraftd.scenes_with_lost_extra_writes,
+            java.scenes_with_lost_extra_writes,
+            "an acks=all message that the other has not acknowledged",
+        ),
+    ]
+}
+
 /// Only long scenes compare three replicas, so these begin with all brokers down.
-#[test]
-fn exceptions_also_cover_the_scenes_after_a_power_cut() {
+fn play_after_power_cut(judge: &Judge) -> Tally {
     let strides = match std::env::var("TWIN_STEPS") {
         Ok(_) => [1, 3, 31, 307],
         Err(_) => [7, 211, 3_001, 60_013],
@@ -172,18 +200,22 @@ fn exceptions_also_cover_the_scenes_after_a_power_cut() {
         action: Action::Crash,
         broker,
     });
-    check(
-        Variant::all().filter(|it| it.replicas == 3),
-        &start,
-        &strides,
-    );
+    let variants = Variant::all().filter(|variant| variant.replicas == 3);
+    play_variants(judge, variants, &start, &strides)
 }
 
 #[test]
 fn kraftd_is_worse_than_java_only_in_the_listed_exceptions() {
     let steps = std::env::var("TWIN_STEPS").map(|it| it.parse().expect("a number of steps"));
     let strides = &steps.map_or_else(|_| STRIDES.to_vec(), |steps| vec![1; steps]);
-    let tally = check(Variant::all(), &[], strides);
+    let judge = Judge::new();
+    let mut tally = play_variants(&judge, Variant::all(), &[], strides);
+    for (verdict, group) in play_after_power_cut(&judge) {
+        add(&mut tally, verdict, group);
+    }
+
+    print(&judge, &tally);
+    assert!(!tally.keys().any(|it| matches!(it, Verdict::Worse(_))));
     for exception in Exception::ALL {
         let occurs = tally
             .keys()

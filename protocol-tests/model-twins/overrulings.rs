@@ -1,5 +1,7 @@
-//! The law without an exception: another replica than Kafka's choice leads only if the proof
-//! holds for the true logs.
+//! Two laws without an exception:
+//!
+//! * Another replica than Kafka's choice leads only if the proof holds for the true logs.
+//! * No election erases a message that Kafka's election would keep in the same state.
 
 use kraftd_core::image::{FoundPartition, Image, Partition};
 use kraftd_core::records::Record;
@@ -7,7 +9,7 @@ use kraftd_core::records::rescue::Rescue;
 use kraftd_core::types::proof::Proof;
 use kraftd_core::types::{NodeId, PartitionId};
 
-use crate::logs::TOPIC;
+use crate::logs::{Messages, TOPIC};
 use crate::true_log::TrueLog;
 
 /// Why Kafka could elect a broker.
@@ -97,6 +99,19 @@ impl Elections {
 }
 
 impl Election {
+    /// The unexpired messages that one of the `replicas` erases, but would keep if Kafka's choice
+    /// led. Without a rescue, [`Self::is_lawful`] demands that the leader is that choice.
+    pub(crate) fn erased(&self, replicas: i32, log: impl Fn(i32) -> TrueLog) -> Messages {
+        let Some(rescue) = &self.rescue else {
+            return 0;
+        };
+        let leader = log(self.leader);
+        let choice = log(rescue.choice.broker);
+
+        let erased = (1..=replicas).flat_map(|id| log(id).erased_only_by(&leader, &choice));
+        erased.fold(0, |messages, id| messages | 1 << id)
+    }
+
     pub(crate) fn is_lawful(&self, allows_unclean: bool, log: impl Fn(i32) -> TrueLog) -> bool {
         let is_unclean = self.claim == Claim::First && allows_unclean;
         let is_proven = |rescue: &Rescue| {

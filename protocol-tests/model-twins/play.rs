@@ -62,6 +62,8 @@ pub(crate) struct Fate {
     pub trimmed_by_last_leader: Messages,
     /// Elections of another replica than Kafka's choice without a proof.
     pub unproven: usize,
+    /// The messages that an election has erased, and that Kafka's would have kept in its place.
+    pub erased_by_election: Messages,
     /// Each term of a leader that has run, the last one in the lowest digit.
     pub leaders: u64,
 }
@@ -71,6 +73,8 @@ pub(crate) struct Outcome {
     pub partitions: [Fate; 3],
     pub running_brokers: usize,
     pub logged_lines: usize,
+    /// An early fencing has overtaken the fencing of a host that had died before.
+    pub has_overtaken_host: bool,
 }
 
 /// The cluster before the first step.
@@ -178,15 +182,13 @@ impl Stage {
             delayed: [false; 3],
             queried: [None; 3],
             fencings: Fencings::default(),
+            has_overtaken_host: false,
             ticks: 0,
         };
         play.tick();
         play.write(FIRST_MESSAGES.1, 0);
         for (at, step) in steps.iter().enumerate() {
-            if matches!(
-                step.action,
-                Action::Stop | Action::Crash | Action::Silence | Action::Failover
-            ) {
+            if step.action.ends_broker() || step.action == Action::Failover {
                 play.note_failure(step.broker);
             }
             match step.action {
@@ -221,6 +223,7 @@ impl Stage {
             partitions: play.fates,
             running_brokers: play.brokers.iter().filter(|it| it.serves()).count(),
             logged_lines: play.brokers.iter().map(|it| it.logged_lines).sum(),
+            has_overtaken_host: play.has_overtaken_host,
         }
     }
 }
@@ -243,6 +246,7 @@ struct Play<'a> {
     /// The interval of the last query about each partition, until a leader has filled the others.
     queried: [Option<usize>; 3],
     fencings: Fencings,
+    has_overtaken_host: bool,
     ticks: usize,
 }
 
@@ -297,6 +301,9 @@ impl Play<'_> {
                 answers::answer(brokers, &self.histories, query)
             });
             self.judge_elections();
+            for fencing in self.controller.early_fencings.drain(..) {
+                self.has_overtaken_host |= fencing.overtakes_dead_host(&self.brokers);
+            }
             self.fencings.follow(&self.controller.image, self.ticks);
         }
         self.ticks += 1;
@@ -328,6 +335,7 @@ impl Play<'_> {
             let log = |id| replica(id).truth(&self.histories[at]);
             let fate = &mut self.fates[at];
             fate.unproven += usize::from(!election.is_lawful(self.variant.allows_unclean, log));
+            fate.erased_by_election |= election.erased(self.variant.replicas, log) & !fate.purged;
             if election.rescue.is_some() {
                 fate.rescuer = Some(election.leader);
                 fate.in_holes |= replica(election.leader).missing;
@@ -422,10 +430,15 @@ impl Play<'_> {
         let waits = partition.leader() < 0 && self.is_comparing(at);
         fate.compared += usize::from(waits);
         fate.awaited_host += usize::from(waits && !self.awaits_running_broker(at));
-        // A broker that hangs fails in the eyes of the controller only when its session ends.
+        // A host that hangs or is dead fails in the eyes of the controller only when its session
+        // ends.
         let is_unnoticed = |broker: &Broker| {
             let registered = image.broker(NodeId(broker.id));
-            broker.process == Process::Silent && registered.is_some_and(|known| !known.fenced)
+            let has_lost_power = broker
+                .death
+                .is_some_and(|death| death.is_of_host && death.epoch == broker.epoch);
+            (broker.process == Process::Silent || has_lost_power)
+                && registered.is_some_and(|known| !known.fenced)
         };
         fate.is_interrupted |= waits && replicas().any(is_unnoticed);
         fate.expired = self.histories[at].expired;

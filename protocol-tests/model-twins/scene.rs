@@ -8,6 +8,8 @@ pub(crate) enum Action {
     Crash,
     /// The host hangs for good. Its port still accepts.
     Silence,
+    /// The host dies just after a heartbeat. It closes no connection, and accepts none.
+    LosePower,
     Start,
     /// After a crash, with only the messages that the broker had flushed.
     StartWithoutTail,
@@ -69,6 +71,14 @@ impl Action {
         matches!(self, Self::StartOnEmptyDisk | Self::StartOnCopiedDisk)
     }
 
+    /// Whether a broker stops working.
+    pub(crate) const fn ends_broker(self) -> bool {
+        matches!(
+            self,
+            Self::Stop | Self::Crash | Self::Silence | Self::LosePower
+        )
+    }
+
     pub(crate) fn is_rare(self) -> bool {
         self > Self::Failover
     }
@@ -82,8 +92,10 @@ impl Action {
                 &[Start, StartWithoutTail, StartOnEmptyDisk, StartOnCopiedDisk],
                 &RARE_STARTS,
             ],
+            // A crash covers the other starts, which do not depend on how the broker has failed.
+            LosePower => [&[Start, StartWithoutTail], &[]],
             Silence => [&[], &[]],
-            _ => [&[Stop, Crash, Silence], &[]],
+            _ => [&[Stop, Crash, Silence, LosePower], &[]],
         }
     }
 }

@@ -194,6 +194,28 @@ fn election_survives_a_change_during_its_wait_and_a_failover() {
     }
 }
 
+/// Broker 2 has newer committed messages, but its election would make broker 1 delete the old ones.
+#[test]
+fn unclean_election_keeps_the_old_messages_of_the_choice() {
+    let outage = [(Stop, 1), LATER, (Stop, 2), LATER, (Silence, 3), LATER];
+    let scene = [&outage[..], &[(Start, 1), (StartTrimmed, 2)]].concat();
+    for (ours, java, verdict) in fates(3, true, &scene) {
+        assert_eq!((ours.kept, ours.rescuer), (java.kept, None));
+        assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
+    }
+}
+
+/// If broker 2 were fenced first, broker 1 would become the last leader, without its tail.
+#[test]
+fn crashed_broker_is_not_fenced_before_a_host_that_died_earlier() {
+    let outage = [(LosePower, 1), (Crash, 2), (Stop, 3), LATER];
+    let scene = [&outage[..], &[(StartWithoutTail, 1)]].concat();
+    for (ours, java, verdict) in fates(3, false, &scene) {
+        assert_eq!((ours.kept, ours.leaders), (java.kept, java.leaders));
+        assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
+    }
+}
+
 /// Broker 2 has the newest leader epoch, but none of its records.
 #[test]
 fn only_an_epoch_with_a_record_counts() {

@@ -10,7 +10,7 @@ use kraftd_core::types::log_end::Questions;
 use kraftd_core::types::proof::{Open, is_more_complete};
 
 use crate::brokers::replica::{Message, Replica};
-use crate::laws::{Counts, overrulings_proven};
+use crate::laws::{Counts, elections_keep_messages, overrulings_proven};
 use crate::shared::true_log::TrueLog;
 
 const HISTORIES: usize = 3_000;
@@ -97,7 +97,10 @@ pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
         let logs = history(rng);
         for (rival, choice) in [(0, 1), (1, 0), (0, 2), (2, 0), (1, 2), (2, 1)] {
             let (rival, choice) = (&logs[rival], &logs[choice]);
-            let events = [check_proof(rival, choice), check_damage(rival, choice)];
+            let events = [
+                check_proof(rival, choice, &logs),
+                check_damage(rival, choice),
+            ];
             for event in events.into_iter().flatten() {
                 *counts.entry(event).or_default() += 1;
             }
@@ -105,8 +108,8 @@ pub(crate) fn check(rng: &mut SplitMix, counts: &mut Counts) {
     }
 }
 
-/// What the controller concludes from two logs. Returns an event to count.
-fn check_proof(rival: &TrueLog, choice: &TrueLog) -> Option<&'static str> {
+/// What the controller concludes from two of the `logs`. Returns an event to count.
+fn check_proof(rival: &TrueLog, choice: &TrueLog, logs: &[TrueLog]) -> Option<&'static str> {
     let proof_and_veto = |one: &LogEnd, other: &LogEnd| {
         let has_proof = is_more_complete(one, other)?;
         Ok((has_proof, has_proof && find_veto(one, other)?.is_some()))
@@ -117,6 +120,7 @@ fn check_proof(rival: &TrueLog, choice: &TrueLog) -> Option<&'static str> {
         return None;
     }
     if !is_vetoed {
+        elections_keep_messages::holds(rival, choice, logs);
         return Some(overrulings_proven::holds(rival, choice));
     }
 

@@ -85,6 +85,8 @@ pub(crate) struct Broker {
     pub apart_until: u64,
     /// Until then, a firewall refuses connections to its port.
     pub rejected_until: u64,
+    /// Its host has died, so that its port neither accepts nor refuses until the next start.
+    pub is_host_dead: bool,
     /// The newest request of each channel that has reached a controller.
     pub delivered: [u64; 5],
     pub troubles: Troubles,
@@ -132,6 +134,7 @@ impl Broker {
             cut_until: 0,
             apart_until: 0,
             rejected_until: 0,
+            is_host_dead: false,
             delivered: [0; 5],
             uses_whole_id_blocks: false,
             troubles: Troubles::default(),
@@ -143,6 +146,7 @@ impl Broker {
 
     pub(crate) fn start(&mut self, rng: &mut SplitMix) {
         self.life += 1;
+        self.is_host_dead = false;
         self.troubles.wiped.clear();
         if let Some(saved) = self.troubles.saved.take() {
             self.replicas.extend(saved);

@@ -11,6 +11,7 @@ pub(crate) mod consensus;
 pub(crate) mod controller;
 pub(crate) mod copies_kept;
 pub(crate) mod cuts_admitted;
+pub(crate) mod elections_keep_messages;
 pub(crate) mod epoch_stable;
 pub(crate) mod epochs_last;
 pub(crate) mod gaps_complete;

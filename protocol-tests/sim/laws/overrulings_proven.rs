@@ -33,8 +33,7 @@ fn are_epochs_known(rival: &TrueLog, choice: &TrueLog) -> bool {
 }
 
 pub(crate) fn has_evident_hole(rival: &TrueLog, choice: &TrueLog) -> bool {
-    rival.has_visible_hole(choice)
-        && (are_epochs_known(rival, choice) || rival.replaces(choice))
+    rival.has_visible_hole(choice) && (are_epochs_known(rival, choice) || rival.replaces(choice))
 }
 
 /// An intact rival fails the checks only if the logs diverge earlier than their epochs prove. In a
@@ -62,8 +61,7 @@ pub(crate) fn is_no_better(other: &TrueLog, leader: &TrueLog) {
         log.start == 0 && !log.is_compacted && log.entries.iter().all(|entry| !entry.is_unseen)
     };
     law!(
-        !(is_plain(other) && is_plain(leader) && other.replaces(leader))
-            || has_any_gap(other),
+        !(is_plain(other) && is_plain(leader) && other.replaces(leader)) || has_any_gap(other),
         "{leader:?} leads, and erases messages of {other:?}"
     );
 }

@@ -52,7 +52,8 @@ impl World {
         if !self.brokers[at].health.has(Ailment::Unreachable) {
             self.cure_broker(at);
         }
-        self.disconnect_broker(at);
+        let has_closed_connections = self.disconnect_broker(at);
+        self.brokers[at].is_host_dead = clean_epoch < 0 && !has_closed_connections;
         let down = TROUBLE_MS.draw(&mut self.rng.brokers) / 2;
         self.at(down, Event::BrokerStart(at));
     }

@@ -25,7 +25,10 @@ impl World {
             Comparison::NewDisks => self.return_on_new_disks(order),
             Comparison::LateAcknowledgement => self.acknowledge_after_a_newer_write(order),
             Comparison::Claims => self.change_claims(),
-            Comparison::Unproven => return self.offer_no_proof(order),
+            Comparison::Unproven => {
+                self.offer_no_proof(order);
+                return self.offer_a_trimmed_log(order);
+            }
         }
         self.until_all_kept(order[0], &messages);
     }
@@ -175,6 +178,25 @@ impl World {
             "{leader} leads with another broker's answer"
         );
         self.queries.exchanged = [0; 2];
+        self.until_in_sync();
+    }
+
+    /// The last leader stays down. The second replica has newer committed messages than the first,
+    /// but the operator has deleted its old segments, so its election would erase those everywhere.
+    fn offer_a_trimmed_log(&mut self, [first, second, third]: Order) {
+        self.acknowledge_more(first);
+        self.crash_in_turn(&[first]);
+        let old_end = self.replica(first).log.len();
+        self.until_cluster("newer committed messages", |world| {
+            let mut replicas = world.brokers[second].replicas.values();
+            replicas.any(|replica| replica.high_watermark > old_end)
+        });
+        self.crash_in_turn(&[second, third]);
+        self.replica(second).wear.start = old_end;
+
+        self.start_in_turn(&[second, first]);
+        self.request_unclean_elections(60_000);
+        self.until_cluster("a leader", |world| world.partition().1.leader() >= 0);
         self.until_in_sync();
     }
 

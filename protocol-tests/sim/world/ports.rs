@@ -9,20 +9,21 @@ use crate::brokers::ailment::Ailment;
 use crate::chance::{Chance, any, pick};
 
 impl World {
-    /// Nothing is closed if the whole machine dies.
-    pub(super) fn disconnect_broker(&mut self, at: usize) {
-        if Chance(700).hits(&mut self.rng.brokers) {
-            for node in Vec::from_iter(self.leaders()) {
-                let (sign, delay) = (
-                    CrashSignal::Disconnected(NodeId(self.brokers[at].id)),
-                    self.delay(),
-                );
-                self.at(
-                    delay,
-                    Event::Sign(node, self.hosts[node].lives, Box::new(sign)),
-                );
-            }
+    /// Returns whether the broker's connections are closed. Nothing is if the whole host dies.
+    pub(super) fn disconnect_broker(&mut self, at: usize) -> bool {
+        if !Chance(700).hits(&mut self.rng.brokers) {
+            return false;
         }
+
+        for node in Vec::from_iter(self.leaders()) {
+            let sign = CrashSignal::Disconnected(NodeId(self.brokers[at].id));
+            let delay = self.delay();
+            self.at(
+                delay,
+                Event::Sign(node, self.hosts[node].lives, Box::new(sign)),
+            );
+        }
+        true
     }
 
     /// A broker may end with the leadership, so that no controller sees its connections close.
@@ -74,6 +75,7 @@ impl World {
                 &mut self.rng.brokers,
                 &[PortState::Accepts, PortState::Refuses, PortState::Unknown],
             ),
+            Some(it) if it.is_host_dead => PortState::Unknown,
             Some(it) if it.rejected_until > self.now => PortState::Refuses,
             Some(it) if it.cut_until > self.now => PortState::Unknown,
             Some(it) if it.is_running() => PortState::Accepts,

@@ -34,7 +34,7 @@ use super::model::{self, Found, NO_LEADER, State};
 use super::partitions_changed::{Due, Election, Wish};
 use super::{Decision, Soft, endings_recorded};
 use crate::brokers::answers::Answered;
-use crate::laws::overrulings_proven;
+use crate::laws::{elections_keep_messages, overrulings_proven};
 
 pub(crate) const ENDED_EARLY: &str = "wait ends before its claim is erased";
 pub(crate) const EXCUSED: &str = "excused a second wait for a proof";
@@ -432,6 +432,8 @@ fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue, leader: i32) -> &'
         found.old
     );
     let (leader_log, choice_log) = logs.expect("both have answered");
+    let answered_logs = found.old.replicas.iter().filter_map(|id| log(*id));
+    elections_keep_messages::holds(leader_log, choice_log, answered_logs);
     overrulings_proven::holds(leader_log, choice_log)
 }
 
