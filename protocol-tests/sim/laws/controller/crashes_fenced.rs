@@ -10,6 +10,8 @@
 //! 5. No election is unclean.
 //! 6. Unless a config asks for it, the broker has no replica of a topic with unclean elections,
 //!    and leaves no replica to acknowledge writes alone.
+//! 7. Since the refusal, each unfenced broker that shares an ISR or ELR with it has accepted a
+//!    connection, or has sent a heartbeat or a fetch.
 //!
 //! The signs may be false: all other laws must hold anyway. The laws cannot tell which probes
 //! belong together, so only unit tests check that all listeners of an unseen broker must refuse.
@@ -22,6 +24,7 @@ use kraftd_core::keys::CRASH_DETECTION;
 use kraftd_core::records::Record;
 use kraftd_core::types::{NodeId, PortState};
 
+use super::decision::Evidence;
 use super::model::{self, Found};
 use super::partitions_changed::Plan;
 use super::{Decision, Soft};
@@ -44,6 +47,16 @@ pub(super) fn note_fetch(soft: &mut Soft, id: NodeId) {
     let evidence = soft.evidence.get(&id.0);
     if evidence.is_some_and(|evidence| !evidence.is_disconnected) {
         soft.evidence.remove(&id.0);
+    }
+    note_sender(soft, id.0);
+}
+
+/// Broker `id` has sent a heartbeat or a fetch.
+pub(super) fn note_sender(soft: &mut Soft, id: i32) {
+    for evidence in soft.evidence.values_mut() {
+        if evidence.has_refused {
+            evidence.senders.insert(id);
+        }
     }
 }
 
@@ -124,11 +137,35 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
         soft.crashed,
         it.begin
     );
+    overtakes_no_dead_host(it, soft, id, &evidence);
     leave_partitions(it, soft, id, &evidence.witnesses);
     it.count(match evidence.is_disconnected {
         true => "crashed broker fenced at once",
         false => "crashed broker fenced by a new controller",
     });
+}
+
+fn overtakes_no_dead_host(decision: &Decision<'_>, soft: &Soft, id: i32, evidence: &Evidence) {
+    // This includes broker `id` itself, and an earlier crash whose fencing is still under way.
+    let is_fenced = |peer: i32| {
+        soft.crashed.contains_key(&peer)
+            || model::broker(decision.before, peer).is_none_or(|broker| broker.fenced)
+    };
+    let has_shown_life =
+        |peer: i32| evidence.witnesses.contains(&peer) || evidence.senders.contains(&peer);
+
+    let shared = Found::all(decision.before, |state| {
+        state.isr().contains(&id) || state.elr().contains(&id)
+    });
+    for found in shared {
+        for &peer in found.old.isr.iter().chain(&found.old.elr) {
+            law!(
+                is_fenced(peer) || has_shown_life(peer),
+                "broker {id} is fenced before {peer}, whose host may have died: {:?}",
+                found.old
+            );
+        }
+    }
 }
 
 fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTreeSet<i32>) {

@@ -80,6 +80,8 @@ pub(super) struct Evidence {
     pub is_disconnected: bool,
     /// The brokers whose ports have accepted since the refusal.
     pub witnesses: BTreeSet<i32>,
+    /// The brokers that have sent a heartbeat or a fetch since the refusal.
+    pub senders: BTreeSet<i32>,
 }
 
 /// What a controller has received during one broker epoch.

@@ -56,6 +56,7 @@ pub(super) fn refused(it: &Decision<'_>, soft: &mut Soft, request: &BrokerHeartb
     let (id, epoch) = (request.broker_id.0, request.broker_epoch);
     if model::broker(it.before, id).is_some_and(|broker| broker.epoch.0 == epoch) {
         soft.evidence.remove(&request.broker_id.0);
+        super::crashes_fenced::note_sender(soft, id);
         soft.crashed.remove(&request.broker_id.0);
         soft.contacts.insert((id, epoch), it.now.instant.0);
         soft.first_sessions.remove(&id);

@@ -69,7 +69,7 @@ impl Safeguards {
     pub fn take_over(&mut self, prober: PortProber, fetchers: &[NodeId], now: Instant) {
         self.crash_detector.take_over(prober, now);
         for id in fetchers {
-            self.crash_detector.on_metadata_fetch(*id);
+            self.crash_detector.on_metadata_fetch(*id, now);
         }
     }
 
@@ -81,7 +81,7 @@ impl Safeguards {
 
     /// Records that node `id` has fetched the metadata log, which shows that its process runs.
     pub fn on_metadata_fetch(&mut self, id: NodeId, now: Instant) {
-        self.crash_detector.on_metadata_fetch(id);
+        self.crash_detector.on_metadata_fetch(id, now);
         self.comparisons.on_metadata_fetch(id, now);
     }
 

@@ -1,4 +1,4 @@
-//! The six conditions. `protocol-tests/sim/laws/controller/crashes_fenced.rs` has false signs.
+//! The seven conditions. `protocol-tests/sim/laws/controller/crashes_fenced.rs` has false signs.
 
 use kafka_protocol::messages::broker_registration_request::Listener;
 
@@ -40,6 +40,13 @@ impl World {
         self.sign(CrashSignal::Disconnected(NodeId(id)));
         self.probes(200, port);
         self.is_down(id)
+    }
+
+    fn fetch(&mut self, id: i32) {
+        self.rule(|view, soft| {
+            soft.safeguards
+                .on_metadata_fetch(NodeId(id), view.now.instant)
+        });
     }
 
     fn is_down(&self, id: i32) -> bool {
@@ -250,7 +257,7 @@ fn five(isr: &[i32]) -> World {
 fn each_isr_needs_a_member_with_a_heartbeat_and_an_open_port() {
     let dead_host = |id| [Refuses, Unknown, Accepts][(id as usize - 2).min(2)];
     assert!(!five(&[2, 3]).crash(2, dead_host));
-    assert!(five(&[2, 3, 4]).crash(2, dead_host));
+    assert!(!five(&[2, 3, 4]).crash(2, dead_host));
     let mut world = five(&[2, 3, 4]);
     world.probes(2_400, |_| Accepts);
     world.beats(&[2, 4, 5, 6]);
@@ -262,10 +269,130 @@ fn each_isr_needs_a_member_with_a_heartbeat_and_an_open_port() {
 
 #[test]
 fn two_of_five_are_fenced_also_beside_a_proxy() {
-    let mut world = five(&[6, 5, 4, 3]);
+    let mut world = five(&[6, 4, 3]);
+    world.topic(
+        "u",
+        Uuid::from_u128(0x71),
+        vec![partition(&[5, 4, 3], &[5, 4, 3], 5)],
+    );
     world.sign(CrashSignal::Disconnected(NodeId(6)));
     assert!(world.crash(5, |id| if id >= 5 { Refuses } else { Accepts }));
     assert!(world.is_down(6) && !world.crash(4, only(4)));
+}
+
+/// Broker 2 has crashed, and the port of broker 4 gives no response.
+const fn beside_dead_host(id: i32) -> PortState {
+    match id {
+        2 => Refuses,
+        4 => Unknown,
+        _ => Accepts,
+    }
+}
+
+#[test]
+fn each_peer_must_show_life_after_the_first_refusal() {
+    let signs: [fn(&mut World); 2] = [|world| world.fetch(4), |world| drop(world.beats(&[4]))];
+    for sign in signs {
+        let mut world = five(&[2, 3, 4]);
+        world.sign(CrashSignal::Disconnected(NodeId(2)));
+        sign(&mut world);
+        world.probes(200, beside_dead_host);
+        assert!(!world.is_down(2), "the host can have died after that sign");
+
+        sign(&mut world);
+        world.probes(2, beside_dead_host);
+        assert!(world.is_down(2));
+    }
+
+    for (of_peer, is_fenced) in [(Accepts, true), (Refuses, false), (Unknown, false)] {
+        let port = |id| if id == 4 { of_peer } else { only(2)(id) };
+        assert_eq!(five(&[2, 3, 4]).crash(2, port), is_fenced, "{of_peer:?}");
+    }
+}
+
+#[test]
+fn suspect_must_still_refuse_after_the_wait_for_a_peer() {
+    let mut world = five(&[2, 3, 4]);
+    assert!(!world.crash(2, beside_dead_host));
+    world.fetch(4);
+    world.probes(200, |_| Accepts);
+    assert!(!world.is_down(2));
+}
+
+#[test]
+fn peers_are_the_unfenced_members_of_the_isr_and_the_elr() {
+    for (isr, elr, is_peer) in [
+        (&[2, 3, 4][..], &[][..], true),
+        (&[2, 3], &[4], true),
+        (&[4], &[2], true),
+        (&[2, 3], &[], false),
+        (&[3, 4], &[], false),
+    ] {
+        let mut world = five(&[2, 3]);
+        let shared = PartitionRecord {
+            eligible_leader_replicas: Some(elr.to_vec()),
+            ..partition(&[2, 3, 4], isr, isr[0])
+        };
+        world.topic("u", Uuid::from_u128(0x71), vec![shared]);
+        assert_eq!(
+            world.crash(2, beside_dead_host),
+            !is_peer,
+            "{isr:?} {elr:?}"
+        );
+    }
+
+    // A broker that shuts down can take over nothing, but can still become the last leader.
+    let mut world = five(&[2, 3, 4]);
+    world.change(4, |change| change.in_controlled_shutdown = 1);
+    assert!(!world.crash(2, beside_dead_host));
+    world.probes(2_000, beside_dead_host);
+    world.beats(&[3, 5, 6]);
+    world.probes(1_000, beside_dead_host);
+    world.fetch(4);
+    world.probes(200, beside_dead_host);
+    assert!(!world.is_down(2), "the wait has ended");
+
+    world.change(4, |change| change.fenced = 1);
+    assert!(world.crash(2, beside_dead_host));
+}
+
+/// Broker 2 shares an ISR with each other broker. The controller has never reached the port of
+/// broker 301, which only fetches the metadata log, every 500 ms like an idle Java broker.
+#[test]
+fn one_of_300_brokers_is_fenced_within_a_second_beside_an_unreachable_port() {
+    const UNREACHABLE: i32 = 301;
+    let ids = Vec::from_iter(2..=UNREACHABLE);
+    let partitions = ids[1..].windows(2).map(|others| {
+        let replicas = [2, others[0], others[1]];
+        partition(&replicas, &replicas, 2)
+    });
+    let mut world = World::with_brokers(&ids);
+    world.topic("t", TOPIC, partitions.collect());
+    world.reset_soft();
+    world.beats(&ids);
+    world.probes(800, |id| if id == UNREACHABLE { Unknown } else { Accepts });
+
+    let mut probe_count = 0;
+    let mut port = |id| {
+        if id == UNREACHABLE {
+            return Unknown;
+        }
+        probe_count += 1;
+        only(2)(id)
+    };
+    world.fetch(UNREACHABLE);
+    world.sign(CrashSignal::Disconnected(NodeId(2)));
+    world.probes(500, &mut port);
+    assert!(!world.is_down(2));
+
+    world.fetch(UNREACHABLE);
+    world.probes(2, &mut port);
+    assert!(world.is_down(2));
+    assert_eq!(
+        probe_count,
+        298 + 3,
+        "one for each peer, three for broker 2"
+    );
 }
 
 #[test]
@@ -400,8 +527,9 @@ fn eligible_successor_must_be_a_witness_if_it_may_lead() {
         let expected = match state {
             Active | Contested | Quarantined | Demoted | Cordoned => [true, false],
             Late | NeverHeard => [false, false],
-            ShuttingDown | InheritedShutdown | Starting | Down => [true, true],
-            Unregistered | FailedDisk => [true, true],
+            // These need not be a witness, but must show life as long as they are unfenced.
+            ShuttingDown | InheritedShutdown | FailedDisk => [true, false],
+            Starting | Down | Unregistered => [true, true],
         };
         let fenced = [Accepts, Unknown].map(|of_successor| {
             let mut world = broker_states::cluster();
@@ -427,11 +555,11 @@ fn eligible_successor_must_be_a_witness_if_it_may_lead() {
 fn at_most_three_witnesses_of_an_isr_are_tried() {
     for (first_living, is_fenced) in [(3, true), (4, true), (5, true), (6, false)] {
         let port = |id| if id < first_living { Refuses } else { Accepts };
-        assert_eq!(
-            five(&[2, 3, 4, 5, 6]).crash(2, port),
-            is_fenced,
-            "{first_living}"
-        );
+        let mut world = five(&[2, 3, 4, 5, 6]);
+        world.crash(2, port);
+        world.beats(&[3, 4, 5, 6]);
+        world.probes(2, port);
+        assert_eq!(world.is_down(2), is_fenced, "{first_living}");
     }
 }
 

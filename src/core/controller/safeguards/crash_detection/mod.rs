@@ -8,22 +8,26 @@
 //! 2. A listener of the suspect refuses a connection, and has accepted one earlier in this broker
 //!    epoch. Without closed connections, all such listeners must refuse.
 //! 3. In each of the suspect's ISRs, no member has missed a heartbeat, and the listener of one
-//!    member, the *witness*, accepts a connection now. Otherwise a host that has died unnoticed
-//!    would stay in the ISR longer than the suspect. At least one witness is always needed, and
-//!    afterwards the suspect must still refuse.
+//!    member, the *witness*, accepts a connection now. Otherwise the network may be at fault, or no
+//!    successor may be left. At least one witness is always needed, and afterwards the suspect must
+//!    still refuse.
 //! 4. Crash detection keeps at most a third of the brokers fenced, rounded up.
 //! 5. The fencing causes no unclean election.
 //! 6. The suspect is not exempt because a later failure could cost messages (`exempt.rs`).
+//! 7. Every other unfenced member of the suspect's ISRs has shown life since the first refusal.
+//!    Otherwise a host that has died unnoticed would stay in the ISR longer (`peers.rs`).
 //!
 //! In any other case the session expires, as in Kafka. A heartbeat ends an investigation, and
 //! undoes a wrong fencing.
 
 pub(super) mod exempt;
+mod peers;
 pub(super) mod ports;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::exempt::CrashExemptions;
+use self::peers::SignsOfLife;
 use self::ports::{PortProbe, PortProbeRound, PortProber};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
@@ -70,6 +74,9 @@ enum CrashInvestigationStage {
     /// The other brokers have accepted connections, and the suspected broker is being probed once
     /// more.
     Confirming,
+    /// Only the signs of life of some peers are missing. The suspected broker is probed again at
+    /// this time, which the last of those signs brings forward.
+    AwaitingPeers { until: Instant },
 }
 
 /// The results of the port probes so far on whether one broker has crashed.
@@ -88,6 +95,9 @@ struct CrashInvestigation {
     /// For each other broker that was probed, whether it accepted a connection after the suspected
     /// broker had refused one.
     witness_results: BTreeMap<NodeId, bool>,
+    /// `None` until the suspected broker has refused a connection. An earlier sign may come from a
+    /// host that has died before the crash.
+    signs_of_life: Option<SignsOfLife>,
 }
 
 impl CrashInvestigation {
@@ -108,6 +118,28 @@ impl CrashInvestigation {
             _ => None,
         }
     }
+
+    /// When the wait for the signs of life of the suspected broker's peers ends.
+    const fn wait_ends_at(&self) -> Option<Instant> {
+        match self.stage {
+            CrashInvestigationStage::AwaitingPeers { until } => Some(until),
+            _ => None,
+        }
+    }
+
+    /// Records a heartbeat, a fetch or an accepted connection of broker `id`.
+    fn on_sign_of_life(&mut self, id: NodeId, now: Instant) {
+        let Some(signs) = &mut self.signs_of_life else {
+            return;
+        };
+        signs.add(id);
+
+        if let CrashInvestigationStage::AwaitingPeers { until } = &mut self.stage
+            && !signs.has_missing_peers()
+        {
+            *until = now.min(*until);
+        }
+    }
 }
 
 /// Why a broker that seems to have crashed is not fenced before its session expires.
@@ -115,6 +147,7 @@ impl CrashInvestigation {
 enum ReasonNotToFence {
     ControllerStalled,
     NoWitness,
+    PeerMayBeDead(NodeId),
     TooManyCrashes,
     UncleanElection,
     UncleanTopic,
@@ -122,18 +155,30 @@ enum ReasonNotToFence {
 }
 
 impl ReasonNotToFence {
-    const fn message(self) -> &'static str {
-        match self {
+    fn log(self, suspect: NodeId) {
+        let reason = match self {
             Self::ControllerStalled => "this controller has stalled",
             Self::NoWitness => "a broker that could take over its partitions shows no sign of life",
+            Self::PeerMayBeDead(peer) => {
+                &format!("broker {peer} shares a partition with it, and shows no sign of life")
+            }
             Self::TooManyCrashes => "too many brokers seem to have crashed",
             Self::UncleanElection => "fencing it would cause an unclean election",
             Self::UncleanTopic => {
                 "the broker has a replica of a topic that allows unclean elections"
             }
             Self::LoneReplica => "one replica of a partition would acknowledge acks=all alone",
-        }
+        };
+        tracing::info!(
+            "Broker {suspect} seems to have crashed, but is not fenced before its session expires: \
+             {reason}"
+        );
     }
+}
+
+/// A running broker sends a heartbeat within this time.
+const fn heartbeat_timeout_ms(view: &View<'_>) -> u64 {
+    view.settings.heartbeat_interval_ms + HEARTBEAT_TOLERANCE_MS
 }
 
 /// Runs the active controller's investigations of brokers that may have crashed.
@@ -171,11 +216,18 @@ impl CrashDetector {
     }
 
     /// Stops suspecting a crash of node `id`, if the only reason was that it had not contacted this
-    /// controller yet.
-    pub(super) fn on_metadata_fetch(&mut self, id: NodeId) {
+    /// controller yet. The fetch also shows that the node's host is alive.
+    pub(super) fn on_metadata_fetch(&mut self, id: NodeId, now: Instant) {
         let was_unseen = self.unseen_brokers.remove(&id);
         if was_unseen {
             self.investigations.remove(&id);
+        }
+        self.on_sign_of_life(id, now);
+    }
+
+    fn on_sign_of_life(&mut self, id: NodeId, now: Instant) {
+        for investigation in self.investigations.values_mut() {
+            investigation.on_sign_of_life(id, now);
         }
     }
 
@@ -184,6 +236,7 @@ impl CrashDetector {
     pub(super) fn on_heartbeat(&mut self, view: &View<'_>, broker: &Broker, is_fenced: bool) {
         self.unseen_brokers.remove(&broker.id);
         self.investigations.remove(&broker.id);
+        self.on_sign_of_life(broker.id, view.now.instant);
         if !is_fenced {
             self.fenced_at.remove(&broker.id);
             self.prober.schedule_reachability_probes(view, broker);
@@ -194,7 +247,8 @@ impl CrashDetector {
     pub(in crate::controller) fn due(&self) -> Instant {
         self.investigations
             .values()
-            .filter_map(CrashInvestigation::retry_at)
+            .flat_map(|investigation| [investigation.retry_at(), investigation.wait_ends_at()])
+            .flatten()
             .chain(self.investigate_unseen_at)
             .fold(self.prober.due(), Instant::min)
     }
@@ -229,6 +283,17 @@ impl CrashDetector {
         }));
         for (id, investigation) in to_retry {
             self.start_crash_investigation(view, id, investigation.retries + 1);
+        }
+
+        // After a wait for peers, the last refusal is too old: the port may accept again.
+        let to_confirm = Vec::from_iter(self.investigations.extract_if(.., |_, investigation| {
+            investigation.wait_ends_at().is_some_and(|at| at <= now)
+        }));
+        for (id, investigation) in to_confirm {
+            if let Some(suspect) = view.image.broker(id) {
+                let stage = CrashInvestigationStage::Confirming;
+                self.probe_brokers(id, investigation, stage, &[suspect]);
+            }
         }
     }
 
@@ -279,6 +344,7 @@ impl CrashDetector {
             retries,
             refusing_listener: String::new(),
             witness_results: BTreeMap::new(),
+            signs_of_life: None,
         };
         let probes = self
             .prober
@@ -289,7 +355,7 @@ impl CrashDetector {
     }
 
     /// Queues the port `probes`, and stores the crash investigation to await their results. Without
-    /// any probe, the investigation ends.
+    /// any probe, the investigation ends, unless it waits for heartbeats and fetches.
     fn start_port_probe_round(
         &mut self,
         suspect: NodeId,
@@ -298,7 +364,7 @@ impl CrashDetector {
     ) {
         self.prober.last_round += 1;
         let number = self.prober.last_round;
-        if probes.is_empty() {
+        if probes.is_empty() && investigation.wait_ends_at().is_none() {
             return;
         }
 
@@ -337,7 +403,9 @@ impl CrashDetector {
         probe: PortProbe,
         state: PortState,
     ) -> Option<&'a Broker> {
-        use CrashInvestigationStage::{Confirming, ProbingSuspect, ProbingWitnesses};
+        use CrashInvestigationStage::{
+            AwaitingPeers, Confirming, ProbingSuspect, ProbingWitnesses,
+        };
 
         let round = probe.round?;
         let id = round.suspect;
@@ -356,7 +424,10 @@ impl CrashDetector {
         }
 
         investigation.pending_probes -= 1;
-        if probe.broker != id {
+        if state == PortState::Accepts {
+            investigation.on_sign_of_life(probe.broker, view.now.instant);
+        }
+        if matches!(investigation.stage, ProbingWitnesses { .. }) {
             let has_accepted = state == PortState::Accepts;
             investigation
                 .witness_results
@@ -371,8 +442,14 @@ impl CrashDetector {
             // its listeners must refuse. After closed connections, the first refusal is enough.
             ProbingSuspect if is_unseen && !refuses => {}
             ProbingSuspect if refuses && (is_round_complete || !is_unseen) => {
+                let deadline = view.now.instant.plus_ms(heartbeat_timeout_ms(view));
                 investigation.refusing_listener = probe.listener;
+                investigation.signs_of_life = Some(SignsOfLife::until(deadline));
                 return self.advance_crash_investigation(view, sessions, suspect, investigation);
+            }
+            // A peer whose probe has failed can still send a heartbeat or a fetch.
+            AwaitingPeers { .. } => {
+                self.investigations.insert(id, investigation);
             }
             _ if !is_round_complete => {
                 self.investigations.insert(id, investigation);
@@ -449,12 +526,7 @@ impl CrashDetector {
         let objection = match (unprobed, investigation.stage) {
             (Err(objection), _) => objection,
             (Ok(unprobed), Confirming) if unprobed.is_empty() => {
-                tracing::info!(
-                    "Fencing broker {id}: it has crashed; it is disconnected, and its port refuses \
-                     connections"
-                );
-                self.fenced_at.insert(id, now);
-                return Some(suspect);
+                return self.fence_unless_peers_are_missing(view, suspect, investigation);
             }
             (Ok(unprobed), _) if unprobed.is_empty() => {
                 self.probe_brokers(id, investigation, Confirming, &[suspect]);
@@ -482,13 +554,49 @@ impl CrashDetector {
         if objection == ReasonNotToFence::NoWitness && is_only_suspect && has_retries_left {
             self.retry_crash_investigation_later(view, id, investigation);
         } else {
-            let reason = objection.message();
-            tracing::info!(
-                "Broker {id} seems to have crashed, but is not fenced before its session expires: \
-                 {reason}"
-            );
+            objection.log(id);
         }
         None
+    }
+
+    /// The last step, once all other conditions hold. Returns `suspect` if all its peers have shown
+    /// life. Otherwise probes the missing ones and waits for them, or gives up.
+    fn fence_unless_peers_are_missing<'a>(
+        &mut self,
+        view: &View<'a>,
+        suspect: &'a Broker,
+        mut investigation: CrashInvestigation,
+    ) -> Option<&'a Broker> {
+        let id = suspect.id;
+        let now = view.now.instant;
+        let unfenced = self.unfenced_brokers(view).map(|broker| broker.id);
+        let signs = investigation.signs_of_life.as_mut()?;
+        let until = signs.deadline;
+        let missing = signs.find_missing_peers(view.image, id, unfenced.collect());
+
+        let Some(first_missing) = missing.first() else {
+            tracing::info!(
+                "Fencing broker {id}: it has crashed; it is disconnected, and its port refuses \
+                 connections"
+            );
+            self.fenced_at.insert(id, now);
+            return Some(suspect);
+        };
+        if now >= until {
+            ReasonNotToFence::PeerMayBeDead(*first_missing).log(id);
+            return None;
+        }
+
+        let peers = Vec::from_iter(missing.iter().filter_map(|id| view.image.broker(*id)));
+        let stage = CrashInvestigationStage::AwaitingPeers { until };
+        self.probe_brokers(id, investigation, stage, &peers);
+        None
+    }
+
+    /// The unfenced brokers, without those whose early fencing is still under way.
+    fn unfenced_brokers<'a>(&self, view: &View<'a>) -> impl Iterator<Item = &'a Broker> {
+        let brokers = view.image.brokers().values().map(|broker| &**broker);
+        brokers.filter(|broker| !broker.fenced && !self.fenced_at.contains_key(&broker.id))
     }
 
     /// Checks the cluster-wide conditions for fencing a crashed broker early: this controller has
@@ -528,7 +636,7 @@ impl CrashDetector {
     /// The unfenced brokers that may have died unnoticed: they have missed a heartbeat, or they
     /// have neither contacted this new controller nor refused a connection.
     fn silent_brokers(&self, view: &View<'_>, sessions: &Sessions) -> BTreeSet<NodeId> {
-        let timeout_ms = view.settings.heartbeat_interval_ms + HEARTBEAT_TOLERANCE_MS;
+        let timeout_ms = heartbeat_timeout_ms(view);
         let has_missed_heartbeat = |broker: &Broker| {
             !sessions.has_session(broker.id, broker.epoch, view.now.instant, timeout_ms)
         };
@@ -540,10 +648,7 @@ impl CrashDetector {
                     .is_some_and(CrashInvestigation::has_suspect_refused_connection)
         };
 
-        view.image
-            .brokers()
-            .values()
-            .filter(|broker| !broker.fenced && !self.fenced_at.contains_key(&broker.id))
+        self.unfenced_brokers(view)
             .filter(|broker| has_missed_heartbeat(broker) || is_unaccounted_for(broker.id))
             .map(|broker| broker.id)
             .collect()
@@ -561,9 +666,8 @@ impl CrashDetector {
     ) -> Result<Vec<&'a Broker>, ReasonNotToFence> {
         let brokers = view.image.brokers();
         let silent = self.silent_brokers(view, sessions);
-        let candidates: BTreeSet<_> = brokers
-            .values()
-            .filter(|broker| !broker.fenced && !self.fenced_at.contains_key(&broker.id))
+        let candidates: BTreeSet<_> = self
+            .unfenced_brokers(view)
             .filter(|broker| broker.id != suspect && !self.investigations.contains_key(&broker.id))
             .filter(|broker| !silent.contains(&broker.id))
             .filter(|broker| investigation.witness_results.get(&broker.id) != Some(&false))
