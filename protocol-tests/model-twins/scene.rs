@@ -135,6 +135,7 @@ impl Variant {
     pub(crate) fn scenes(self, steps: &mut Vec<Step>, max: usize, visit: &mut impl FnMut(&[Step])) {
         let has_rare = steps.iter().any(|step| step.action.is_rare());
         let has_new_disk = steps.iter().any(|step| step.action.replaces_disk());
+        let has_dead_host = steps.iter().any(|step| step.action == Action::LosePower);
         // Directory ids matter only for a new disk.
         if (self.has_directory_ids || has_new_disk) && !steps.is_empty() {
             visit(steps);
@@ -149,11 +150,14 @@ impl Variant {
                 0 => [&[Action::Failover][..], &RARE_OPERATIONS],
                 _ => last.map_or(Action::Start, |it| it.action).successors(),
             };
-            // A rare action meets neither a second one nor a new disk.
+            // To limit the number of scenes, a rare action meets no second one, no new disk and no
+            // dead host. With `Silence`, it still meets a failure that nobody has noticed.
+            let excludes_rare = |next: &Action| next.replaces_disk() || *next == Action::LosePower;
             let usual = usual
                 .iter()
-                .filter(|next| !(has_rare && next.replaces_disk()));
-            let allows_rare = self.has_directory_ids && !has_rare && !has_new_disk;
+                .filter(|next| !(has_rare && excludes_rare(next)));
+            let allows_rare =
+                self.has_directory_ids && !has_rare && !has_new_disk && !has_dead_host;
             for &action in usual.chain(rare.iter().filter(|_| allows_rare)) {
                 for is_late in [false, true].into_iter().take(steps.len() + 1) {
                     steps.push(Step {

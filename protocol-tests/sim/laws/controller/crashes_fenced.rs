@@ -10,7 +10,7 @@
 //! 5. No election is unclean.
 //! 6. Unless a config asks for it, the broker has no replica of a topic with unclean elections,
 //!    and leaves no replica to acknowledge writes alone.
-//! 7. Since the refusal, each unfenced broker that shares an ISR or ELR with it has accepted a
+//! 7. Since the refusal, each unfenced broker that shares a partition with it has accepted a
 //!    connection, or has sent a heartbeat or a fetch.
 //!
 //! The signs may be false: all other laws must hold anyway. The laws cannot tell which probes
@@ -154,11 +154,8 @@ fn overtakes_no_dead_host(decision: &Decision<'_>, soft: &Soft, id: i32, evidenc
     let has_shown_life =
         |peer: i32| evidence.witnesses.contains(&peer) || evidence.senders.contains(&peer);
 
-    let shared = Found::all(decision.before, |state| {
-        state.isr().contains(&id) || state.elr().contains(&id)
-    });
-    for found in shared {
-        for &peer in found.old.isr.iter().chain(&found.old.elr) {
+    for found in Found::all(decision.before, |state| state.replicas().contains(&id)) {
+        for &peer in &found.old.replicas {
             law!(
                 is_fenced(peer) || has_shown_life(peer),
                 "broker {id} is fenced before {peer}, whose host may have died: {:?}",

@@ -23,10 +23,10 @@
 //! # What each safeguard changes
 //!
 //! * **`crash_detection`.** Kafka fences a crashed broker when its session expires. kraftd fences
-//!   it as soon as its connections have closed, its port refuses new ones, and the other members of
-//!   its ISRs are alive. It writes Kafka's records, only earlier, and a heartbeat undoes a wrong
-//!   fencing. By default, it spares the brokers of topics that allow unclean elections, and a broker
-//!   without which one replica would acknowledge writes alone.
+//!   it as soon as its connections have closed, its port refuses new ones, and the other replicas of
+//!   its partitions are alive. It writes Kafka's records, only earlier, and a heartbeat undoes a
+//!   wrong fencing. By default, it spares the brokers of topics that allow unclean elections, and a
+//!   broker without which one replica would acknowledge writes alone.
 //! * **`shutdown_guard`.** Kafka grants each controlled shutdown. kraftd delays it while it would
 //!   cause an outage that the return of another replica can prevent. The delay writes nothing, and
 //!   has a time limit.

@@ -320,25 +320,18 @@ fn suspect_must_still_refuse_after_the_wait_for_a_peer() {
 }
 
 #[test]
-fn peers_are_the_unfenced_members_of_the_isr_and_the_elr() {
-    for (isr, elr, is_peer) in [
-        (&[2, 3, 4][..], &[][..], true),
-        (&[2, 3], &[4], true),
-        (&[4], &[2], true),
-        (&[2, 3], &[], false),
-        (&[3, 4], &[], false),
+fn peers_are_the_unfenced_replicas_of_the_same_partitions() {
+    for (replicas, isr, is_peer) in [
+        (&[2, 3, 4][..], &[2, 3, 4][..], true),
+        (&[2, 3, 4], &[2, 3], true),
+        (&[2, 3, 4], &[4], true),
+        (&[3, 4], &[3, 4], false),
     ] {
         let mut world = five(&[2, 3]);
-        let shared = PartitionRecord {
-            eligible_leader_replicas: Some(elr.to_vec()),
-            ..partition(&[2, 3, 4], isr, isr[0])
-        };
-        world.topic("u", Uuid::from_u128(0x71), vec![shared]);
-        assert_eq!(
-            world.crash(2, beside_dead_host),
-            !is_peer,
-            "{isr:?} {elr:?}"
-        );
+        let other = partition(replicas, isr, isr[0]);
+        world.topic("u", Uuid::from_u128(0x71), vec![other]);
+        let is_fenced = world.crash(2, beside_dead_host);
+        assert_eq!(is_fenced, !is_peer, "{replicas:?} {isr:?}");
     }
 
     // A broker that shuts down can take over nothing, but can still become the last leader.

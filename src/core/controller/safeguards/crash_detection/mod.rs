@@ -14,8 +14,8 @@
 //! 4. Crash detection keeps at most a third of the brokers fenced, rounded up.
 //! 5. The fencing causes no unclean election.
 //! 6. The suspect is not exempt because a later failure could cost messages (`exempt.rs`).
-//! 7. Every other unfenced member of the suspect's ISRs has shown life since the first refusal.
-//!    Otherwise a host that has died unnoticed would stay in the ISR longer (`peers.rs`).
+//! 7. Every other unfenced replica of the suspect's partitions has shown life since the first
+//!    refusal. Otherwise a host that has died unnoticed would be fenced last (`peers.rs`).
 //!
 //! In any other case the session expires, as in Kafka. A heartbeat ends an investigation, and
 //! undoes a wrong fencing.

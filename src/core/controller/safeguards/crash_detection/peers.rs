@@ -45,8 +45,8 @@ impl SignsOfLife {
 
     /// Returns those of the `unfenced` brokers that are peers of `suspect`, and have shown no life.
     ///
-    /// Peers share a partition's ISR. Its eligible leader replicas (ELR) count like its ISR,
-    /// because an unfenced one is elected as soon as the ISR has no other member.
+    /// Peers have replicas of the same partition. Replicas outside the ISR count too: an unfenced
+    /// one can be elected from the ELR, or uncleanly, before the dead host's session has expired.
     pub(super) fn find_missing_peers(
         &mut self,
         image: &Image,
@@ -63,11 +63,8 @@ impl SignsOfLife {
                 break;
             }
 
-            let members = found.state.isr().iter().chain(found.state.elr());
-            if members.clone().any(|id| *id == suspect.0) {
-                for id in members {
-                    self.missing_peers.extend(unfenced.take(&NodeId(*id)));
-                }
+            for id in found.state.replicas() {
+                self.missing_peers.extend(unfenced.take(&NodeId(*id)));
             }
         }
         &self.missing_peers
