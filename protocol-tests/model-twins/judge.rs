@@ -51,10 +51,11 @@ pub(crate) enum Exception {
     MissedPurge,
     LastLeaderReturns,
     HiddenHole,
+    FailureDuringHold,
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::HeldDisk,
         Self::EarlierFencing,
         Self::Wait,
@@ -65,6 +66,7 @@ impl Exception {
         Self::MissedPurge,
         Self::LastLeaderReturns,
         Self::HiddenHole,
+        Self::FailureDuringHold,
     ];
 
     pub(crate) const fn row(self) -> &'static str {
@@ -81,6 +83,7 @@ impl Exception {
             Self::LastLeaderReturns => "| the last leader returns during one of these waits",
             Self::MissedPurge => "| DeleteRecords has reached neither Kafka's candidate nor",
             Self::HiddenHole => "| the elected replica has a hole that [no check]",
+            Self::FailureDuringHold => "| another replica loses its data during that wait",
         }
     }
 }
@@ -182,12 +185,20 @@ impl Fate {
         }
     }
 
-    /// A hold costs a message only if the held copy had it, and a later step destroyed that copy.
-    fn is_due_to_hold(&self, java: &Self) -> bool {
-        !self.is_held_in_vain
-            && self
-                .on_hold
-                .is_some_and(|on_hold| self.lost(java) & !on_hold == 0)
+    /// The listed situation in which a hold has done the harm. A hold costs a message only if the
+    /// held copy had it and a later step destroyed that copy, or if a step destroyed the last copy
+    /// during the hold.
+    fn situation_of_hold(&self, java: &Self) -> Option<Exception> {
+        let lost_elsewhere = self.lost(java) & !self.on_hold?;
+        if self.is_held_in_vain {
+            None
+        } else if lost_elsewhere == 0 {
+            Some(Exception::HeldDisk)
+        } else if lost_elsewhere & !self.destroyed_during_hold == 0 {
+            Some(Exception::FailureDuringHold)
+        } else {
+            None
+        }
     }
 
     const fn without_waits(&self) -> Self {
@@ -336,9 +347,7 @@ impl Judge {
             let off = off | 1 << bit;
             let without = case.stage.play(&self.partial[off], case.steps).partitions[case.at];
             let situation = || match rule {
-                TRUSTED_DISKS => ours
-                    .is_due_to_hold(case.java)
-                    .then_some(Exception::HeldDisk),
+                TRUSTED_DISKS => ours.situation_of_hold(case.java),
                 CRASH_DETECTION if keeps_sessions => None,
                 CRASH_DETECTION if !self.is_due_to_timing(case, ours) => None,
                 CRASH_DETECTION => match ours.harm(case.java) {
@@ -438,6 +447,19 @@ fn exceptions_hide_no_further_loss() {
     };
     assert_eq!(holed.situation(&java), Some(Exception::HiddenHole));
     assert_eq!(Fate { kept: 0, ..holed }.situation(&java), None);
+
+    let destroyed = Fate {
+        kept: 0b10,
+        destroyed_during_hold: 0b01,
+        ..delayed
+    };
+    let situation = destroyed.situation_of_hold(&java);
+    assert_eq!(situation, Some(Exception::FailureDuringHold));
+    let emptied = Fate {
+        kept: 0,
+        ..destroyed
+    };
+    assert_eq!(emptied.situation_of_hold(&java), None);
 
     let beside_rescue = Fate {
         kept: 0b10,

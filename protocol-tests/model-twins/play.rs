@@ -42,6 +42,8 @@ pub(crate) struct Fate {
     pub outage: usize,
     /// The messages of the replicas that were held, if there were such replicas.
     pub on_hold: Option<Messages>,
+    /// The messages whose last copy a step has destroyed while a hold kept it from being copied.
+    pub destroyed_during_hold: Messages,
     /// A replica was held, although no other one had kept its disk or the topic allows unclean
     /// elections. A new controller may wait for the next report.
     pub is_held_in_vain: bool,
@@ -177,6 +179,7 @@ impl Stage {
             fates: Default::default(),
             disks: Default::default(),
             unled: [0; 3],
+            is_held: [false; 3],
             last_leaders: [None; 3],
             histories: Default::default(),
             delayed: [false; 3],
@@ -237,6 +240,8 @@ struct Play<'a> {
     disks: [[Uuid; 3]; 3],
     /// For each partition, the heartbeat intervals since a leader ran.
     unled: [usize; 3],
+    /// For each partition, whether a replica was held in the last heartbeat interval.
+    is_held: [bool; 3],
     /// Whom the metadata of an offline partition names. That broker may have crashed before its
     /// election.
     last_leaders: [Option<i32>; 3],
@@ -455,6 +460,10 @@ impl Play<'_> {
             || replicas().fold(0, |all, it| all | it.replicas[at].kept()),
             |it| it.replicas[at].kept(),
         );
+        // Without a leader, nobody truncates, so only a step can remove a message from the disks.
+        if self.is_held[at] && partition.leader() < 0 {
+            fate.destroyed_during_hold |= self.fates[at].kept & !fate.kept;
+        }
         fate.dropped |= leader.map_or(0, |it| {
             (fate.acknowledged | fate.appended) & !it.replicas[at].log
         });
@@ -463,6 +472,7 @@ impl Play<'_> {
         } else {
             self.unled[at] + 1
         };
+        let mut is_held = false;
         if partition.leader() >= 0 && unled <= UNNOTICED_TICKS {
             self.disks[at] = disks;
         } else if partition.leader() < 0 {
@@ -473,12 +483,14 @@ impl Play<'_> {
             for it in replicas().filter(|it| it.serves() && it.unassigned.contains(&index)) {
                 let is_candidate = candidates.iter().any(|ids| ids.contains(&it.id));
                 if is_candidate && partition.directory_of(it.id) != Some(it.directory()) {
+                    is_held = true;
                     fate.is_held_in_vain |= !has_reason && !it.is_report_forgotten;
                     fate.on_hold = Some(fate.on_hold.unwrap_or(0) | it.replicas[at].log);
                 }
             }
         }
         (self.fates[at], self.unled[at]) = (fate, unled);
+        self.is_held[at] = is_held;
         let named = partition
             .isr()
             .first()

@@ -329,6 +329,20 @@ fn copied_disk_leads_without_a_key_and_an_empty_one_does_not() {
     }
 }
 
+/// Under Java, the report of the new disk takes broker 3 out of the ISR, so broker 2 leads and is
+/// copied. kraftd holds broker 3 as the last leader, and then broker 2 loses the only copy.
+#[test]
+fn loss_of_another_disk_during_a_hold_is_a_listed_exception() {
+    let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
+    let hold = [(StartOnEmptyDisk, 3), (Start, 2), LATER];
+    let scene = [&power_cut[..], &hold, &[(Stop, 2), (StartOnEmptyDisk, 2)]].concat();
+    let [(.., verdict), _] = fates_with(3, 2, false, &scene);
+    assert_eq!(
+        verdict,
+        Verdict::Excepted(Harm::LostMessages, Exception::FailureDuringHold)
+    );
+}
+
 /// Under Java, broker 2 has caught up before broker 1 dies again.
 #[test]
 fn second_failure_during_the_wait_is_a_listed_exception() {
