@@ -119,7 +119,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
         let mut remaining = model::without(&found.old.isr, &[id]);
         remaining.retain(|member| found.may_lead(*member));
         law!(
-            is_chosen || remaining.len() != 1 || found.own_min_isr() > 1,
+            is_chosen || remaining.len() != 1 || found.min_isr() > 1,
             "broker {id} is fenced early, and leaves one replica to acknowledge in {:?}",
             found.old
         );

@@ -233,20 +233,12 @@ impl<'a> Found<'a> {
     }
 
     /// As the leader computes it.
-    pub(super) fn own_min_isr(&self) -> usize {
+    pub(super) fn min_isr(&self) -> usize {
         let configured = self.config(MIN_ISR).and_then(|it| it.parse().ok());
         configured.unwrap_or(1).min(self.old.replicas.len())
     }
 
     pub(super) fn allows_unclean(&self) -> bool {
         self.config("unclean.leader.election.enable") == Some("true")
-    }
-
-    /// At most the number of replicas of the topic's first partition.
-    pub(super) fn min_isr(&self) -> usize {
-        let configured = self.config(MIN_ISR).and_then(|it| it.parse::<i32>().ok());
-        let first = self.topic.partition(PartitionId(0));
-        let factor = first.map_or(1, |it| it.replicas().len());
-        (configured.unwrap_or(1).max(0) as usize).min(factor)
     }
 }

@@ -4,7 +4,8 @@
 //!    the number of replicas, once all remaining ones are.
 //! 2. With ELR, the replicas that leave an ISR below its minimum stay eligible, unless they may
 //!    have lost records. An ISR of that size clears the ELR. Without ELR, the last replica stays in
-//!    sync. Unlike in Kafka, a removed replica is neither eligible nor the last known leader.
+//!    sync. Unlike in Kafka, a removed replica is neither eligible nor the last known leader, and
+//!    the minimum is at most the number of the partition's own replicas.
 //! 3. A replica may lead if its broker is active and its directory online. The leader is the first
 //!    such replica among: the preferred one if that is the wish, the current leader, the ISR in the
 //!    order of the replicas, the ELR if the ISR is empty. Then follow the unclean choices: the last
@@ -13,7 +14,8 @@
 //!    that are listed as sick come even later, but a preferred election does not end their trial.
 //! 4. An unclean leader is alone in its ISR, and recovers.
 //! 5. The leader epoch rises with a new leader or a removed replica, and below 3.6-IV0 with a
-//!    smaller ISR. A partition remembers its last leader while it has none.
+//!    smaller ISR. A partition remembers its last leader while it has none. Unlike in Kafka, the
+//!    last replica that leaves the ISR of an offline partition counts as that leader.
 //! 6. While an election waits (`doubts.rs`), the partition changes as if no replica could lead.
 //!
 //! A decision must write exactly the changes that follow, and no record without a change.
@@ -171,6 +173,10 @@ impl Found<'_> {
             } else if has_elr && old.last_known.is_empty() {
                 new.last_known = vec![old.leader];
             }
+        }
+        let stays_offline = old.leader == NO_LEADER && leader == NO_LEADER;
+        if has_elr && stays_offline && old.isr.len() == 1 && new.isr.is_empty() {
+            new.last_known.clone_from(&old.isr);
         }
         if has_elr {
             let is_kept = |id: &i32| *id == NO_LEADER || new.replicas.contains(id);

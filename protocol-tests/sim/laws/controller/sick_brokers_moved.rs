@@ -108,7 +108,7 @@ pub(super) fn cause(
     }
     let mut members = old.isr.iter().copied();
     let gone = members.find(|id| results_in(found, without(&old.isr, &[*id]), new));
-    let has_spare = new.isr.len() >= found.own_min_isr().max(2);
+    let has_spare = new.isr.len() >= found.min_isr().max(2);
     let keeps_isr = results_in(found, old.isr.clone(), new);
     let is_for_hung = gone.is_some_and(|id| is_hung(it, alibis, id));
     if new.leader == old.leader {
@@ -116,7 +116,7 @@ pub(super) fn cause(
             _ if results_in(found, old.isr.iter().rev().copied().collect(), new) => {
                 Some("disks of followers tested")
             }
-            _ if is_for_hung && old.isr.len() != found.own_min_isr() => {
+            _ if is_for_hung && old.isr.len() != found.min_isr() => {
                 Some("hung follower leaves an ISR")
             }
             Some(_) if has_spare => Some("spare follower leaves an ISR"),

@@ -228,7 +228,7 @@ impl<'a> LeaderElector<'a> {
 pub(in crate::controller) struct ElectionConfig {
     /// [`Election::Unclean`] if the topic allows unclean elections, otherwise [`Election::Online`].
     pub election: Election,
-    /// The effective `min.insync.replicas`, but at most the replication factor.
+    /// The effective `min.insync.replicas`. A partition can have fewer replicas.
     pub min_isr: usize,
 }
 
@@ -236,13 +236,17 @@ pub(in crate::controller) struct ElectionConfig {
 pub(in crate::controller) struct ElectionConfigs {
     unclean_elections: UncleanElections,
     default_min_isr: usize,
+    /// See [`ElectionRules::fixes_elr_bugs`].
+    fixes_elr_bugs: bool,
 }
 
 impl ElectionConfigs {
     pub(in crate::controller) fn new(view: &View<'_>) -> Self {
+        let policy = SafeguardPolicy::of(view);
         Self {
-            unclean_elections: SafeguardPolicy::of(view).unclean_elections(),
+            unclean_elections: policy.unclean_elections(),
             default_min_isr: cluster_min_isr(view.image, view.settings),
+            fixes_elr_bugs: policy.protections_enabled(),
         }
     }
 
@@ -266,8 +270,8 @@ impl ElectionConfigs {
             config.min_isr = value.trim().parse().unwrap_or(1);
         }
 
-        // As in Kafka, the min ISR is capped at the replication factor of the first partition.
-        if config.min_isr > 1 {
+        // Kafka caps the min ISR at the replication factor of the first partition (KAFKA-21266).
+        if !self.fixes_elr_bugs && config.min_isr > 1 {
             let first_partition = topic.partition(PartitionId(0));
             let replication_factor =
                 first_partition.map_or(1, |partition| partition.replicas().len());

@@ -58,10 +58,19 @@ pub struct PartitionChangeBuilder<'a> {
 }
 
 impl<'a> PartitionChangeBuilder<'a> {
-    /// Starts a change that keeps everything as it is. `min_isr` is the effective
-    /// `min.insync.replicas`, at most the replication factor.
+    /// Starts a change that keeps everything as it is. `min_isr` is the topic's effective
+    /// `min.insync.replicas`.
     pub fn new(rules: ElectionRules<'a>, partition: FoundPartition<'a>, min_isr: usize) -> Self {
         let old = partition.state;
+
+        // The ELR is valid exactly while the leader's high watermark stands still, so this must be
+        // the minimum that the leader applies. It counts the partition's own replicas.
+        let min_isr = if rules.fixes_elr_bugs {
+            min_isr.min(old.replicas().len())
+        } else {
+            min_isr
+        };
+
         let mut change = Self {
             partition,
             rules,
@@ -297,7 +306,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     /// earlier. The broker then deletes its log, so it must keep no claim to lead: if it is added
     /// again, its empty replica would be elected and erase the others.
     fn is_removed(&self, broker: i32) -> bool {
-        self.rules.forgets_removed_replicas
+        self.rules.fixes_elr_bugs
             && broker != NO_LEADER
             && !(self.old.replicas().contains(&broker) && self.replicas.contains(&broker))
     }
@@ -394,6 +403,18 @@ impl<'a> PartitionChangeBuilder<'a> {
             record.last_known_elr = Some(vec![self.old.leader()]);
         } else if record.leader >= 0 && !self.old.last_known_elr().is_empty() {
             record.last_known_elr = Some(Vec::new());
+        }
+
+        // A partition that went offline without ELR has its last leader in the ISR instead. After
+        // an unclean shutdown, that replica does not enter the ELR, and no replica could lead.
+        let stays_offline = self.old.leader() == NO_LEADER && record.leader < 0;
+        if self.rules.fixes_elr_bugs
+            && stays_offline
+            && self.isr.is_empty()
+            && let [last_member] = self.old.isr()
+            && self.old.last_known_elr() != [*last_member]
+        {
+            record.last_known_elr = Some(vec![*last_member]);
         }
 
         let old_list = self.old.last_known_elr();

@@ -13,9 +13,11 @@ pub struct ElectionRules<'a> {
     pub metadata_version: MetadataVersion,
     /// Whether `eligible.leader.replicas.version` is at least 1.
     pub elr_enabled: bool,
-    /// Whether a removed replica loses its place in the ELR and in the last known ELR. It keeps
-    /// both under the Java controller, and with the protections off.
-    pub forgets_removed_replicas: bool,
+    /// Whether kraftd fixes three bugs in Kafka's handling of the ELR; with the protections off, it
+    /// has them too. Kafka keeps a removed replica eligible, caps the min ISR of all partitions at
+    /// the replicas of partition 0 (KAFKA-21266), and knows no last leader of a partition that went
+    /// offline before ELR was enabled (KAFKA-21982).
+    pub fixes_elr_bugs: bool,
     /// The image with the brokers and their directories.
     pub image: &'a Image,
     /// The brokers that the operator has demoted. Elections rank them after the other brokers.
@@ -31,7 +33,7 @@ impl<'a> ElectionRules<'a> {
         Self {
             metadata_version: levels::metadata_version(image),
             elr_enabled: levels::elr_enabled(image),
-            forgets_removed_replicas: policy.protections_enabled(),
+            fixes_elr_bugs: policy.protections_enabled(),
             image,
             demoted_brokers: policy.demoted(),
             sick_brokers: SafeguardPolicy::sick_brokers(image),

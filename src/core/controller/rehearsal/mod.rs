@@ -11,6 +11,7 @@
 //! itself.
 
 mod causes;
+mod elr_bugs;
 mod logged;
 mod report;
 #[cfg(test)]
@@ -432,18 +433,19 @@ impl Rehearsal {
         first_result.expect("a cause has a request")
     }
 
-    /// Whether the records are equal, apart from a removed replica that the log keeps eligible.
+    /// Whether the records are equal, apart from a bug in Kafka's handling of the ELR.
     fn is_same_decision(
         &self,
         records: &[LoggedRecord],
         kraftd_records: &[VersionedRecord],
     ) -> bool {
         if let ([logged_record], [kraftd_record]) = (records, kraftd_records)
-            && report::log_keeps_removed_replica(
+            && elr_bugs::fixed_elr_bug(
                 self.replayer.image(),
                 logged_record.partition_change(),
                 as_partition_change(kraftd_record),
             )
+            .is_some()
         {
             return true;
         }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::causes::{DecisionCause, RANDOM_PLACEMENT_REASON, UNKNOWN_CAUSE_REASON};
+use super::elr_bugs::fixed_elr_bug;
 use super::logged::{
     LoggedRecord, TopicIdPartition, as_partition_change, changed_partition, partition_key,
 };
@@ -26,8 +27,6 @@ const REASSIGNMENT_END_REASON: &str = "Kafka up to 4.2 ends a reassignment when 
     replicas are in sync (KAFKA-19975)";
 const KAFKA_4_0_ELR_BUGS: &str = "Kafka 4.0 elects a last known leader that is fenced, and \
     clears the ELR when a replica is assigned to a directory";
-const REMOVED_REPLICA_REASON: &str = "a replica that a reassignment has removed is not eligible \
-    under kraftd, because its broker deletes it";
 const NEW_DISK_REASON: &str = "kraftd does not elect a replica on a new disk while another replica \
     has the data";
 const LOG_COMPARISON_REASON: &str = "after an unclean shutdown, kraftd compares the replicas \
@@ -265,51 +264,6 @@ fn has_kafka_4_0_elr_bug(
         && (elects_fenced_last_leader || clears_elr_on_assignment)
 }
 
-/// Whether the changes differ only in removed replicas, which the log keeps in the ELR or in the
-/// last known ELR. A missing change leaves the partition as it is.
-pub(super) fn log_keeps_removed_replica(
-    image: &Image,
-    logged_change: Option<&PartitionChangeRecord>,
-    kraftd_change: Option<&PartitionChangeRecord>,
-) -> bool {
-    let Some(any_change) = logged_change.or(kraftd_change) else {
-        return false;
-    };
-    let Some(old) = changed_partition(image, any_change) else {
-        return false;
-    };
-    let no_change = PartitionChangeRecord {
-        topic_id: any_change.topic_id,
-        partition_id: any_change.partition_id,
-        ..PartitionChangeRecord::default()
-    };
-
-    // Write out both lists, because a record omits a list that it does not change.
-    let with_both_lists = |change: Option<&PartitionChangeRecord>| {
-        let mut change = change.unwrap_or(&no_change).clone();
-        change
-            .eligible_leader_replicas
-            .get_or_insert_with(|| old.elr().to_vec());
-        change
-            .last_known_elr
-            .get_or_insert_with(|| old.last_known_elr().to_vec());
-        change
-    };
-    let logged = with_both_lists(logged_change);
-
-    let replicas = logged.replicas.as_deref().unwrap_or_else(|| old.replicas());
-    let is_kept = |id: &i32| *id < 0 || (old.replicas().contains(id) && replicas.contains(id));
-    let mut expected = logged.clone();
-    let lists = [
-        &mut expected.eligible_leader_replicas,
-        &mut expected.last_known_elr,
-    ];
-    for list in lists.into_iter().flatten() {
-        list.retain(is_kept);
-    }
-    expected != logged && expected == with_both_lists(kraftd_change)
-}
-
 /// Whether the change is an unclean election in a partition with several replicas.
 fn is_unclean_election(image: &Image, change: &PartitionChangeRecord) -> bool {
     changed_partition(image, change).is_some_and(|old| {
@@ -518,8 +472,10 @@ impl Report {
         if refuses_assignment || changes_directories_on_registration {
             return Some(NEW_DISK_REASON);
         }
-        if kraftd_result.is_ok() && log_keeps_removed_replica(image, logged_change, kraftd_change) {
-            return Some(REMOVED_REPLICA_REASON);
+        if kraftd_result.is_ok()
+            && let Some(reason) = fixed_elr_bug(image, logged_change, kraftd_change)
+        {
+            return Some(reason);
         }
 
         if let Some(change) = logged_change {

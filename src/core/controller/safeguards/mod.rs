@@ -52,8 +52,8 @@
 //! * **`wait_for_sync`** (KIP-1358). Periodic preferred elections return no leadership to a broker
 //!   until it has caught up, or a timeout expires.
 //!
-//! `kraftd.protections.enable` also controls one rule in `partitions/partition_change.rs`: a
-//! replica that a reassignment has removed leaves the ELR and the last known ELR.
+//! `kraftd.protections.enable` also controls the fixes of three bugs in Kafka's handling of the
+//! ELR, which `partitions/rules.rs` lists.
 //!
 //! When a quarantine, a demotion or such a wait ends, a round of preferred elections starts at
 //! once, unless `auto.leader.rebalance.enable` is off.
