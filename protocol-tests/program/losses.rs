@@ -612,9 +612,11 @@ fn hold_outlasts_its_leader_and_ends_when_its_file_is_deleted() {
             let topics = quorum
                 .call_all(18, &request)
                 .flat_map(|response| response.responses);
-            let mut codes = topics.map(|topic| topic.partitions[0].error_code);
-            let held = ErrorCode::BrokerNotAvailable.code();
-            Some(codes.find(|code| [0, held].contains(code))? == held)
+            let mut partitions = topics.flat_map(|topic| topic.partitions);
+            let of_leader = partitions.find(|partition| partition.error_code == 0)?;
+
+            // The log is shorter than the fetch offset, so only a hold prevents a truncation.
+            Some(of_leader.diverging_epoch.end_offset < 0 && of_leader.snapshot_id.end_offset < 0)
         })
     };
     assert!(is_held(&quorum, 900_000));

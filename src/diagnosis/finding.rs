@@ -140,7 +140,7 @@ impl Finding {
         text: impl Into<String>,
         advice: impl Into<String>,
     ) -> Self {
-        debug_assert_eq!(severity == Severity::Advice, check.is_advice());
+        debug_assert!(severity == Severity::Advice || !check.is_advice());
         Self {
             check,
             severity,

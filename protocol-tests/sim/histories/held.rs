@@ -15,7 +15,9 @@ use crate::laws::copies_kept;
 const HELD_ID: i32 = 100;
 const BYSTANDER_ID: i32 = 101;
 const STANDALONE_DIRECTORY: i32 = 102;
+const NEWCOMER_ID: i32 = 103;
 const FIRST_INVENTED_ID: i32 = 1_000;
+const DORMANT_AFTER_MS: u64 = 30_000;
 /// In this time, the lone voter commits more records than the others do in the same epoch.
 const LONE_LEADERSHIP_MS: u64 = 15_000;
 
@@ -110,6 +112,10 @@ fn play(voters: &mut Voters) {
         voters.expect_hold(broker, Replica::fetch);
         voters.expect_hold(broker, Replica::fetch_snapshot);
         voters.fetch_uncommitted_tail();
+    }
+
+    if voters.rng.below(2) == 0 {
+        voters.fall_silent_and_return(broker);
     }
 
     // The operator gives the copy up. The broker restarts again before it has caught up.
@@ -278,11 +284,54 @@ impl Voters {
     /// Sends the leader a request of `broker`, which has proven a loss.
     fn expect_hold(&mut self, broker: Replica, request: fn(Replica, &Raft) -> Request) {
         let mut knows_later_epoch = false;
+        let mut is_voter = false;
         let response = self.ask(|leader| {
             knows_later_epoch = broker.log_end.epoch > leader.epoch();
+            is_voter = leader.voter_ids().contains(&broker.key.id);
             request(broker, leader)
         });
-        copies_kept::holds(&response, knows_later_epoch);
+        copies_kept::holds(&response, broker.key, is_voter, knows_later_epoch);
+    }
+
+    /// The broker has never registered, so its silence makes its proof dormant.
+    fn fall_silent_and_return(&mut self, broker: Replica) {
+        let expect_dormant = |voters: &mut Self, is_dormant| {
+            let leader = voters.until_leader();
+            let now = voters.instant();
+            copies_kept::has_proof(voters.raft(leader), broker.key.id, now, is_dormant);
+        };
+
+        // The last fetch can have gone to an earlier leader.
+        self.until_later_commit();
+        self.expect_hold(broker, Replica::fetch);
+        self.wait(DORMANT_AFTER_MS - 2_000);
+        expect_dormant(self, false);
+        self.wait(2_000);
+        self.until_later_commit();
+        expect_dormant(self, true);
+
+        // Only a successor that has not restarted can know that.
+        let leader = self.until_leader();
+        if self.hosts.len() >= 3 {
+            self.kill(leader);
+            self.until("a successor", |voters| {
+                let mut running = voters.hosts.iter().filter_map(|host| host.raft());
+                running.any(Raft::is_leader)
+            });
+            self.restart(leader);
+            expect_dormant(self, true);
+        }
+
+        self.expect_hold(broker, Replica::fetch);
+        expect_dormant(self, false);
+
+        // The invented replicas are dormant too, and yield to a new proof.
+        let leader = self.until_leader();
+        let (epoch, end) = self.position(leader);
+        let newcomer = Replica::committed_up_to(NEWCOMER_ID, end.plus(1_000), epoch);
+        self.expect_hold(newcomer, Replica::fetch);
+        self.expect_hold(newcomer.restarted(), Replica::fetch);
+        expect_dormant(self, false);
     }
 
     /// Another broker has records of a deposed leader, which were never committed.

@@ -9,7 +9,7 @@ use kraftd_core::image::Image;
 use kraftd_core::node::{self, Answer, Effect, Event, PeerAnswer, ReplayedSnapshot};
 use kraftd_core::raft::{self, CallFault, PeerRequest, RecoveryOptions};
 use kraftd_core::types::{
-    CallId, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp,
+    CallId, Instant, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp,
 };
 
 use crate::brokers::broker::Broker;
@@ -79,6 +79,11 @@ impl Voters {
             callers: BTreeMap::new(),
             responses: BTreeMap::new(),
         }
+    }
+
+    /// The time on the clocks of all nodes.
+    pub(super) fn instant(&self) -> Instant {
+        CLOCK.local(self.now)
     }
 
     /// With a power cut, or without.

@@ -238,6 +238,10 @@ impl Node {
 
         self.probe_as_standby(now, effects);
         if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
+            let image = &self.metadata.published().image;
+            self.raft
+                .update_held_members(|id| image.broker(id).is_some(), now.instant);
+
             let queries = soft.safeguards.take_comparison_queries().into_iter();
             let queries = queries.chain(soft.safeguards.take_monitor_queries());
             effects.extend(queries.map(|query| Effect::Query(Box::new(query))));

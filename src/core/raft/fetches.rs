@@ -10,7 +10,9 @@ use super::input::LoadedSnapshot;
 use super::log::LogComparison;
 use super::loss::ProvenLoss;
 use super::machine::Raft;
-use super::messages::{FetchRequest, FetchResponse, FetchSnapshotResponse, FetchedBatch, Request};
+use super::messages::{
+    FetchRequest, FetchResponse, FetchSnapshotResponse, FetchedBatch, RaftError, Request,
+};
 use super::output::{Peer, PeerName};
 use super::roles::Role;
 use super::step::Step;
@@ -99,7 +101,14 @@ impl Raft {
     ) {
         let now = step.now.instant;
         self.fetching.measure_fetch(&batches, &self.config, now);
-        if !self.accept_leader_response(call, response.error, &response.hint, step) {
+
+        // A held observer gets an empty success, but must not take its metadata for current.
+        let error = if response.is_empty_success_for_held(self.config.node) {
+            RaftError::HELD
+        } else {
+            response.error
+        };
+        if !self.accept_leader_response(call, error, &response.hint, step) {
             return self.check_for_local_hold(call, response, step);
         }
 
@@ -119,7 +128,7 @@ impl Raft {
 
         match result {
             Ok(()) => {
-                self.held.adopt(&response.leader.proven_losses);
+                self.held.adopt(&response.leader, now);
                 self.on_valid_response(now);
                 self.continue_takeover(response, step);
             }
@@ -127,7 +136,7 @@ impl Raft {
         }
     }
 
-    /// A leader that holds this node sends an error instead of a truncation or a snapshot. This
+    /// A leader that holds this node sends its proof instead of a truncation or a snapshot. This
     /// node draws the same conclusions from it, if its own log confirms the proof.
     fn check_for_local_hold(&mut self, call: Call, response: &FetchResponse, step: &mut Step) {
         let is_from_leader = response.hint.epoch == self.epoch

@@ -413,9 +413,11 @@ pub struct LeaderNote {
     pub wants_to_stay: bool,
     /// When the epoch of the replica's last record began, if the leader's log shows that.
     pub epoch_start_time: Option<Timestamp>,
-    /// The proofs of all held replicas. The error for a held replica, even for a broker, has only
+    /// The proofs of all held replicas. The response to a held replica, even to a broker, has only
     /// the proof of that replica.
     pub proven_losses: Arc<[ProvenLoss]>,
+    /// The nodes whose proofs are dormant.
+    pub dormant_nodes: Vec<NodeId>,
 }
 
 /// The response to FetchSnapshot.

@@ -186,6 +186,8 @@ message! {
         birth_ms: i64, 0+;
         /// The replicas that have proven a loss of committed records.
         held_replicas: Vec<HeldReplica>, 0+, tag 0;
+        /// The node ids of those whose proofs are dormant.
+        dormant_nodes: Vec<i32>, 0+, tag 1;
     }
 
     /// A replica in [`LeaderNote`]; see [`crate::raft::ProvenLoss`].

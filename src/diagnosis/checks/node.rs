@@ -22,7 +22,11 @@ const PROVEN_LOSS_ADVICE: &str = "To keep that metadata, stop all nodes, and reb
     with the topics that only it has, stop that node, move its __cluster_metadata-0 away, and \
     start it: see docs/recovery.md#after-a-loss. A broker in this state may not finish a \
     controlled shutdown, so you may have to kill it. If the node is a controller, first check its \
-    list of voters with `kraftd quorum`.";
+    list of voters with `kraftd quorum`. If it is `kraftd observe`, first copy its directory, \
+    which it deletes at its stop unless it has --dir.";
+
+const DORMANT_PROOF_ADVICE: &str = "If such a node returns with its log directory, the leader holds \
+    it again. To keep that metadata or to give it up, see docs/recovery.md#held-replicas.";
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
 pub fn describe_online_counts(image: &Image) -> String {
@@ -169,11 +173,10 @@ pub fn finding_from_report(id: NodeId, reported: &OwnFinding) -> Finding {
     let check = Check::from_name(&reported.check)
         .filter(|check| !check.is_advice())
         .unwrap_or(Check::NotReady);
-    let severity = if reported.severity == Severity::Critical.key() {
-        Severity::Critical
-    } else {
-        Severity::Degraded
-    };
+    let severity = [Severity::Critical, Severity::Advice]
+        .into_iter()
+        .find(|severity| reported.severity == severity.key())
+        .unwrap_or(Severity::Degraded);
 
     let text = format!("Controller {id} reports: {}", reported.text);
     Finding {
@@ -199,18 +202,60 @@ pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
     })
 }
 
+/// Reports the held nodes. Those whose proofs are dormant get a finding of their own, as advice.
+fn proven_loss_findings(status: &Status) -> impl Iterator<Item = Finding> {
+    let is_dormant = |proof: &ProvenLoss| {
+        status
+            .dormant_nodes
+            .binary_search(&proof.replica.id)
+            .is_ok()
+    };
+    let (dormant, in_effect): (Vec<_>, Vec<_>) =
+        status.proven_losses.iter().copied().partition(is_dormant);
+
+    let problem = describe_proven_losses(&in_effect, ProvenLoss::to_string).map(|text| {
+        Finding::with_severity(
+            Check::MetadataLost,
+            Severity::Critical,
+            text,
+            PROVEN_LOSS_ADVICE,
+        )
+    });
+    let advice = describe_proven_losses(&dormant, describe_dormant_proof).map(|text| {
+        Finding::with_severity(
+            Check::MetadataLost,
+            Severity::Advice,
+            text,
+            DORMANT_PROOF_ADVICE,
+        )
+    });
+    problem.into_iter().chain(advice)
+}
+
+fn describe_dormant_proof(proof: &ProvenLoss) -> String {
+    format!(
+        "Node {} had committed metadata up to offset {}, which the quorum lacks from offset {} on. \
+         That node no longer fetches, and is neither a voter nor a registered broker.",
+        proof.replica.id, proof.committed, proof.shared_end
+    )
+}
+
 /// Describes the loss by the replica with the most committed records, and names the other replicas.
-/// `None` if no replica has proven a loss.
-fn describe_proven_losses(proofs: &[ProvenLoss]) -> Option<String> {
+/// `None` without `proofs`.
+fn describe_proven_losses(
+    proofs: &[ProvenLoss],
+    describe: fn(&ProvenLoss) -> String,
+) -> Option<String> {
     let largest = proofs.iter().max_by_key(|proof| proof.committed)?;
+    let text = describe(largest);
 
     let others = proofs.iter().filter(|proof| *proof != largest);
     let other_ids = Vec::from_iter(others.map(|proof| proof.replica.id));
     if other_ids.is_empty() {
-        return Some(largest.to_string());
+        return Some(text);
     }
     Some(format!(
-        "{largest} The same applies to these nodes: {}.",
+        "{text} The same applies to these nodes: {}.",
         examples(&other_ids, other_ids.len())
     ))
 }
@@ -218,7 +263,7 @@ fn describe_proven_losses(proofs: &[ProvenLoss]) -> Option<String> {
 /// Reports that this node's copy of the metadata is stale or incomplete, that commits have stalled,
 /// or that committed metadata was lost.
 fn local_metadata_findings(status: &Status, applied: LastApplied, now: Timestamp) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(proven_loss_findings(status));
     let mut add_finding = |check, severity, text: String, advice: &str| {
         findings.push(Finding::with_severity(check, severity, text, advice));
     };
@@ -267,15 +312,6 @@ fn local_metadata_findings(status: &Status, applied: LastApplied, now: Timestamp
         let advice = "This node misses all changes until it has a leader. If the whole quorum has \
                       none, repair that first: until then, no failed broker is fenced.";
         add_finding(Check::Stale, Severity::Degraded, text, advice);
-    }
-
-    if let Some(text) = describe_proven_losses(&status.proven_losses) {
-        add_finding(
-            Check::MetadataLost,
-            Severity::Critical,
-            text,
-            PROVEN_LOSS_ADVICE,
-        );
     }
 
     if let Some(incomplete) = &status.skipped_records

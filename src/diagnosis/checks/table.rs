@@ -201,7 +201,8 @@ checks! {
         PartialView "partial-view" Source [Metadata] => KraftViewIncomplete;
         /// A kraftd node is not ready, or a voter is starting or stopping.
         NotReady "not-ready" Quorum [OwnViews] +Symptom => KraftNodeNotReady;
-        /// A voter or a broker has committed records that the leader lacks.
+        /// A node has committed records that the leader lacks. Only advice if that node has stopped
+        /// fetching, and is neither a voter nor a registered broker.
         MetadataLost "metadata-lost" Quorum|Source [OwnViews];
         /// The certificate of a kraftd node expires soon, or has expired.
         Certificate "certificate" Quorum [OwnViews] => KraftCertificateExpires;

@@ -24,12 +24,13 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, Ticket};
 
 use super::{Law, Node, is_other_cluster};
+use crate::laws::copies_kept;
 
 /// A stream of writes has so many commits, with less than this time after each.
 const STREAM_COMMITS: u32 = 8;
 const STREAM_GAP_MS: u64 = 10;
 
-/// The error for a replica that has proven a loss.
+/// The error for a replica that has proven a loss. Only voters get it for a Fetch.
 pub(super) const HELD: RaftError = RaftError::Partition(ErrorCode::BrokerNotAvailable);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -270,6 +271,14 @@ impl Law for Fetches {
         let (Request::Fetch(fetch), Response::Fetch(it)) = (request, it) else {
             return;
         };
+
+        // An observer's empty success stands for the error.
+        let as_error = copies_kept::is_empty_success(fetch.replica, it).then(|| FetchResponse {
+            error: HELD,
+            ..it.clone()
+        });
+        let it = as_error.as_ref().unwrap_or(it);
+
         if it.error == RaftError::None {
             check_records(node, fetch, it);
             if it.diverging.or(it.snapshot).is_none() {

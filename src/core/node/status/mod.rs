@@ -116,6 +116,8 @@ pub struct Status {
     pub loss: Option<Loss>,
     /// The proofs of the replicas that this leader holds.
     pub proven_losses: Vec<ProvenLoss>,
+    /// The nodes in `proven_losses` that seem to be gone for good, sorted.
+    pub dormant_nodes: Vec<NodeId>,
     /// The conflict of metadata logs, while this node waits for the operator to choose one of them.
     pub conflict: Option<HistoryConflict>,
     /// The number of topics in this node's log, while it knows of conflicting metadata logs.

@@ -42,6 +42,7 @@ impl Status {
             loss: raft.loss(),
             local_quorum_description: Some(raft.describe(now)),
             proven_losses: raft.proven_losses().to_vec(),
+            dormant_nodes: raft.dormant_nodes(now.instant),
             conflict,
             ..Self::default()
         };

@@ -9,8 +9,8 @@
 //! once the leader has committed a newer record, which shows that it had no successor.
 //!
 //! Any peer can claim an offset, so the leader keeps serving all other replicas. It only refuses
-//! takeovers and handovers, because its successor might be a Java controller. A voter decides by
-//! itself whether the quorum must halt (`extensions/conflict.rs`).
+//! takeovers and handovers until the proof is dormant, because its successor might be a Java
+//! controller. A voter decides by itself whether the quorum must halt (`extensions/conflict.rs`).
 
 use super::LeaderContext;
 use crate::raft::log::LogComparison;
@@ -20,7 +20,7 @@ use crate::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch};
 
 impl LeaderContext<'_> {
     /// Begins or ends the hold of the sender of a valid fetch. Returns the proof if the response
-    /// must be an error.
+    /// must be empty.
     pub(super) fn update_hold(
         &mut self,
         request: &FetchRequest,
@@ -45,12 +45,14 @@ impl LeaderContext<'_> {
         let is_copy_gone =
             |proof: &ProvenLoss| is_empty || (is_prefix && proof.is_outdated_by(request));
 
-        // A node whose disk was replaced has a new directory id. But while claims keep arriving,
-        // two processes may have one node id, and must not begin and end a hold in turns.
-        let have_claims_ended = now >= self.state.claims_expected_until;
+        // A node whose disk was replaced has a new directory id. But while the held replica keeps
+        // fetching, two processes have one node id, and must not begin and end a hold in turns.
+        let last_held_fetch_at = self.held.last_fetch_at(request.replica.id);
+        let has_held_replica_stopped =
+            last_held_fetch_at.is_none_or(|at| now.since(at) >= self.config.fetch_timeout_ms);
         let is_sender = |proof: &ProvenLoss| {
             request.replica.names(proof.replica)
-                || (have_claims_ended && request.replica.id == proof.replica.id)
+                || (has_held_replica_stopped && request.replica.id == proof.replica.id)
         };
 
         if self
@@ -87,8 +89,7 @@ impl LeaderContext<'_> {
     }
 
     fn hold(&mut self, loss: ProvenLoss, now: Instant) {
-        self.state.claims_expected_until = now.plus_ms(self.config.fetch_timeout_ms);
-        if self.held.hold(loss) {
+        if self.held.hold(loss, now) {
             tracing::error!("{loss} `kraftd status` says what to do.");
         }
     }

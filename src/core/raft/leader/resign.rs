@@ -84,7 +84,8 @@ impl LeaderContext<'_> {
 
         // A Java successor would not hold the replicas that have proven a loss. And only this
         // leader can complete its change of the voters.
-        let has_unfinished_work = !self.held.is_empty() || self.state.voter_changes.is_pending(now);
+        let has_unfinished_work =
+            self.held.is_any_in_effect(now) || self.state.voter_changes.is_pending(now);
 
         // With the whole log committed, the handover drops no proposal, and the voter can win.
         let log_end = Some(self.log.end());
@@ -99,8 +100,10 @@ impl LeaderContext<'_> {
 
     /// Whether a voter that prefers to lead must leave this leader in place
     /// (`extensions/preference.rs`).
-    pub(super) fn wants_to_stay(&self) -> bool {
-        self.extensions.prefers_leading() || !self.held.is_empty() || self.owes_epoch_bump()
+    pub(super) fn wants_to_stay(&self, now: Instant) -> bool {
+        self.extensions.prefers_leading()
+            || self.held.is_any_in_effect(now)
+            || self.owes_epoch_bump()
     }
 
     /// Whether this node leads without proof of a complete log, and has not yet committed a record

@@ -32,9 +32,6 @@ pub(in crate::raft) const NOT_LEADER_MESSAGE: &str = "For requests intended only
     this error indicates that the broker is not the current leader. For requests intended for any \
     replica, this error indicates that the broker is not a replica of the topic partition.";
 
-/// The error for a held replica. A Java broker fetches again after it, without a log line.
-const HELD_ERROR: RaftError = RaftError::Partition(ErrorCode::BrokerNotAvailable);
-
 /// What the leader has to send for a valid fetch.
 enum FetchContent {
     /// The records from the fetch offset on.
@@ -45,7 +42,7 @@ enum FetchContent {
     Diverging(OffsetAndEpoch),
     /// The id of the snapshot that the replica has to fetch first.
     Snapshot(OffsetAndEpoch),
-    /// Only an error, because the replica has committed records that the leader lacks.
+    /// Nothing, because the replica has committed records that the leader lacks.
     Held(ProvenLoss),
 }
 
@@ -76,6 +73,9 @@ impl Response {
 }
 
 impl RaftError {
+    /// The error for a held replica. A Java voter fetches again after it, without a log line.
+    pub(in crate::raft) const HELD: Self = Self::Partition(ErrorCode::BrokerNotAvailable);
+
     /// The error for a request that expects the leader of `requested_epoch`, from a node that is
     /// not that leader (KIP-595).
     pub(in crate::raft) fn not_leading(requested_epoch: i32, local_epoch: Epoch) -> Self {
@@ -174,7 +174,7 @@ impl LeaderContext<'_> {
         }
     }
 
-    /// Delays the error for a held broker, which would otherwise fetch hundreds of times a second.
+    /// Delays the response to a held broker, which would otherwise fetch hundreds of times a second.
     fn hold_fetch(&mut self, mut fetch: PendingFetch, loss: ProvenLoss, step: &mut Step) {
         fetch.held_for = Some(loss);
 
@@ -195,6 +195,7 @@ impl LeaderContext<'_> {
         step: &mut Step,
     ) -> Result<FetchContent, RaftError> {
         request.validate(self.config)?;
+        self.held.on_fetch(request.replica, step.now.instant);
         if request.current_leader_epoch > self.epoch.0 {
             self.check_fetch_of_later_epoch(request, step.now.instant);
         }
@@ -280,7 +281,7 @@ impl LeaderContext<'_> {
         step: &mut Step,
     ) {
         let error = result.as_ref().err().copied().unwrap_or(RaftError::None);
-        let mut response = self.response_without_content(&fetch, error);
+        let mut response = self.response_without_content(&fetch, error, step.now.instant);
 
         // A replica adopts the high watermark only if its log is a prefix of the leader's.
         if matches!(result, Ok(FetchContent::Records | FetchContent::Nothing)) {
@@ -303,7 +304,13 @@ impl LeaderContext<'_> {
             Ok(FetchContent::Diverging(end)) => response.diverging = Some(end),
             Ok(FetchContent::Snapshot(id)) => response.snapshot = Some(id),
             Ok(FetchContent::Held(loss)) => {
-                response.error = HELD_ERROR;
+                // A broker of Kafka 4.2 to 4.4 spins while its fetches fail (KAFKA-21657), and a
+                // success without a high watermark changes nothing. A Java voter gets an error, so
+                // that it does not count on a leader that it cannot follow.
+                if self.voters.ids().contains(&fetch.request.replica.id) {
+                    response.error = RaftError::HELD;
+                }
+                response.high_watermark = -1;
                 response.leader.proven_losses = [loss].into();
             }
             Ok(FetchContent::Nothing) | Err(_) => {}
@@ -371,20 +378,25 @@ impl LeaderContext<'_> {
     }
 
     /// The response to a fetch, without records, diverging epoch and snapshot id.
-    fn response_without_content(&self, fetch: &PendingFetch, error: RaftError) -> FetchResponse {
+    fn response_without_content(
+        &self,
+        fetch: &PendingFetch,
+        error: RaftError,
+        now: Instant,
+    ) -> FetchResponse {
         let high_watermark = match error {
             RaftError::None => self.high_watermark_in_epoch(),
             RaftError::Top(_) | RaftError::Partition(_) => None,
         };
         FetchResponse {
             high_watermark: high_watermark.map_or(-1, |offset| offset.0),
-            leader: self.leader_note_for(&fetch.request),
+            leader: self.leader_note_for(&fetch.request, now),
             ..FetchResponse::empty(error, self.leader_hint(&fetch.listener), self.log.start())
         }
     }
 
     /// The tagged field that kraftd adds for voters. Brokers get exactly Kafka's response.
-    fn leader_note_for(&self, request: &FetchRequest) -> LeaderNote {
+    fn leader_note_for(&self, request: &FetchRequest, now: Instant) -> LeaderNote {
         // A voter fetches without its id during a recovery or a takeover.
         let may_be_voter =
             self.voters.find(request.replica).is_some() || request.replica.id == NodeId::NONE;
@@ -393,9 +405,10 @@ impl LeaderContext<'_> {
         }
 
         LeaderNote {
-            wants_to_stay: self.wants_to_stay(),
+            wants_to_stay: self.wants_to_stay(now),
             epoch_start_time: self.log.epoch_start_time(Epoch(request.last_fetched_epoch)),
             proven_losses: Arc::clone(self.held.proofs()),
+            dormant_nodes: self.held.dormant_nodes(now),
         }
     }
 
@@ -450,7 +463,7 @@ impl LeaderContext<'_> {
         self.check_leads(request.current_leader_epoch)?;
 
         if self.held.proof_of(request.replica).is_some() {
-            return Err(HELD_ERROR);
+            return Err(RaftError::HELD);
         }
         if !self.log.has_snapshot(request.id) {
             return Err(RaftError::Partition(ErrorCode::SnapshotNotFound));

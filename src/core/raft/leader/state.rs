@@ -36,8 +36,6 @@ pub(in crate::raft) struct Leader {
     // The remaining fields belong to kraftd's additions.
     /// Whether a voter that has lost data, and has no proof of the complete log, voted for it.
     is_unproven: bool,
-    /// Until when a replica that has proven a loss may still be fetching; see `proven_loss.rs`.
-    pub(super) claims_expected_until: Instant,
     /// The log end when a replica from a later epoch first claimed records that this leader lacks.
     pub(super) end_at_later_claim: Option<Offset>,
     /// How long the last commit took that the other voters completed before the local disk.
@@ -74,7 +72,6 @@ impl Leader {
             granting_voters: votes.granted,
             check_quorum,
             is_unproven: votes.has_unproven_vote,
-            claims_expected_until: now,
             ..Self::default()
         }
     }

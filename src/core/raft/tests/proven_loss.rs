@@ -5,7 +5,10 @@ use super::*;
 /// What the leader has responded to a fetch.
 #[derive(Debug, PartialEq)]
 enum Reply {
+    /// The empty success for replica 7.
     Held,
+    /// The error for a held voter.
+    Rejected,
     Truncation,
     Served,
 }
@@ -42,7 +45,8 @@ fn reply_in(outputs: &[Output]) -> Reply {
         _ => panic!("{outputs:?}"),
     };
     match (response.error.code(), response.diverging) {
-        (ErrorCode::BrokerNotAvailable, None) if response.snapshot.is_none() => Reply::Held,
+        (ErrorCode::BrokerNotAvailable, None) if response.snapshot.is_none() => Reply::Rejected,
+        (ErrorCode::None, None) if response.is_empty_success_for_held(key(7)) => Reply::Held,
         (ErrorCode::None, Some(_)) => Reply::Truncation,
         (ErrorCode::None, None) => Reply::Served,
         _ => panic!("{response:?}"),
@@ -79,7 +83,7 @@ fn only_a_commit_offset_beyond_the_shared_log_proves_a_loss() {
         let mut rig = Rig::leader();
         let replica = ReplicaKey {
             id: NodeId(replica),
-            ..key(2)
+            ..key(7)
         };
         let reply = fetch(&mut rig, replica, offset, high_watermark);
         assert_eq!(reply, expected, "{case}");
@@ -147,6 +151,89 @@ fn second_process_with_the_id_is_served_and_ends_the_hold_only_after_the_first_h
     }
 }
 
+/// The fetches of another held broker must not keep the hold of a broker with a new disk.
+#[test]
+fn hold_of_a_replaced_disk_ends_beside_another_held_broker() {
+    let mut rig = leader_with_hold();
+    let new_disk = ReplicaKey {
+        id: NodeId(7),
+        ..key(8)
+    };
+    rig.now = 2_000;
+    rig.drive(request(1, Request::Fetch(fetch_request(key(9), 30, 30))));
+
+    assert_eq!(fetch(&mut rig, new_disk, 0, -1), Reply::Served);
+    assert_eq!(rig.raft.held_nodes(), [NodeId(9)]);
+}
+
+/// Whether the leader's note for the voters says that it stays, and the dormant nodes in it.
+fn note_at(rig: &mut Rig, now: u64, is_registered: bool) -> (bool, Vec<NodeId>) {
+    rig.now = now;
+    rig.raft
+        .update_held_members(|_| is_registered, Instant(now));
+
+    let anonymous = ReplicaKey {
+        id: NodeId::NONE,
+        ..key(8)
+    };
+    let outputs = rig.drive(request(1, Request::Fetch(fetch_request(anonymous, 1, -1))));
+    let [Output::ServeFetch { response, .. }] = &outputs[..] else {
+        panic!("{outputs:?}");
+    };
+    assert_eq!(response.leader.proven_losses.len(), 1);
+    (
+        response.leader.wants_to_stay,
+        response.leader.dormant_nodes.clone(),
+    )
+}
+
+#[test]
+fn proof_of_an_observer_is_dormant_after_30_s_without_a_fetch() {
+    let in_effect = (true, Vec::new());
+    let dormant = (false, vec![NodeId(7)]);
+    let mut rig = leader_with_hold();
+    assert_eq!(note_at(&mut rig, 0, false), in_effect);
+    assert_eq!(note_at(&mut rig, 29_999, false), in_effect);
+    assert_eq!(note_at(&mut rig, 30_000, false), dormant);
+
+    assert_eq!(fetch(&mut rig, key(7), 10, -1), Reply::Held);
+    assert_eq!(note_at(&mut rig, 59_999, false), in_effect);
+    assert_eq!(note_at(&mut rig, 60_000, false), dormant);
+}
+
+#[test]
+fn proof_of_a_broker_is_dormant_only_once_it_is_unregistered_and_has_stopped() {
+    let in_effect = (true, Vec::new());
+    let dormant = (false, vec![NodeId(7)]);
+    let mut rig = leader_with_hold();
+    assert_eq!(note_at(&mut rig, 0, true), in_effect);
+    assert_eq!(note_at(&mut rig, 100_000, true), in_effect);
+    assert_eq!(note_at(&mut rig, 100_001, false), dormant);
+
+    assert_eq!(note_at(&mut rig, 100_002, true), in_effect);
+    assert_eq!(fetch(&mut rig, key(7), 10, -1), Reply::Held);
+    assert_eq!(note_at(&mut rig, 100_003, false), in_effect, "it runs");
+}
+
+#[test]
+fn new_proof_displaces_only_a_dormant_one() {
+    let mut rig = leader_with_hold();
+    let mut claim = |now, id| {
+        rig.now = now;
+        rig.raft
+            .update_held_members(|id| id == NodeId(7), Instant(now));
+        rig.drive(request(1, Request::Fetch(fetch_request(key(id), 30, 30))));
+        rig.raft
+            .update_held_members(|id| id == NodeId(7), Instant(now));
+        [7, 100, id].map(|id| rig.raft.held_nodes().contains(&NodeId(id)))
+    };
+    for id in (100..).take(ProvenLoss::COUNT_MAX - 1) {
+        claim(0, id);
+    }
+    assert_eq!(claim(29_999, 8), [true, true, false]);
+    assert_eq!(claim(30_000, 8), [true, false, true]);
+}
+
 #[test]
 fn voter_gets_a_truncation_only_while_it_knows_enough_to_refuse_it() {
     let mut rig = Rig::leader();
@@ -155,7 +242,7 @@ fn voter_gets_a_truncation_only_while_it_knows_enough_to_refuse_it() {
         ..key(8)
     };
     assert_eq!(fetch(&mut rig, standalone, 10, 10), Reply::Truncation);
-    assert_eq!(fetch(&mut rig, standalone, 10, -1), Reply::Held);
+    assert_eq!(fetch(&mut rig, standalone, 10, -1), Reply::Rejected);
 }
 
 #[test]
@@ -168,7 +255,7 @@ fn repeated_proof_is_not_written_again() {
 }
 
 #[test]
-fn held_broker_gets_its_error_after_the_max_wait() {
+fn held_broker_gets_its_empty_response_after_the_max_wait() {
     let mut rig = Rig::leader();
     let fetch = FetchRequest {
         max_wait_ms: 500,
@@ -207,7 +294,7 @@ fn held_voter_halts_only_if_its_log_confirms_the_proof() {
         };
         let mut answer = follower::records(30, &[]).response();
         if let PeerResponse::Fetch { response, .. } = &mut answer {
-            response.error = RaftError::Partition(ErrorCode::BrokerNotAvailable);
+            response.error = RaftError::HELD;
             response.leader.proven_losses = [proof].into();
         }
         let (call, ..) = node.fetch();
@@ -218,6 +305,31 @@ fn held_voter_halts_only_if_its_log_confirms_the_proof() {
             "{proof:?}"
         );
     }
+}
+
+/// A node that the leader does not know as a voter gets no error.
+#[test]
+fn empty_success_for_a_held_node_counts_as_its_error() {
+    let mut node = follower::Node::start(30, &[(1, 0)]);
+    node.rig.raft.extensions.on_begin_quorum_epoch(Epoch(5));
+    node.fetched(follower::records(30, &[]));
+
+    let proof = ProvenLoss {
+        replica: key(1),
+        log_end: OffsetAndEpoch {
+            offset: Offset(30),
+            epoch: Epoch(1),
+        },
+        committed: Offset(30),
+        shared_end: Offset(10),
+    };
+    let mut answer = follower::records(-1, &[]).response();
+    if let PeerResponse::Fetch { response, .. } = &mut answer {
+        response.leader.proven_losses = [proof].into();
+    }
+    let (call, ..) = node.fetch();
+    node.answer(call, answer);
+    assert!(node.rig.raft.is_halted_by_conflict());
 }
 
 /// A node with a voter's id that was formatted with `--standalone` announces itself to no other.

@@ -168,7 +168,7 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
 
     // The brokers' registrations are among the lost records. The usual advice for a refused broker
     // is a restart, which would cost an older broker its copy of those records.
-    let is_loss = |finding: &Finding| finding.check == Check::MetadataLost;
+    let is_loss = |finding: &Finding| finding.check == Check::MetadataLost && finding.is_problem();
     if findings.iter().any(is_loss) {
         findings.retain(|finding| finding.check != Check::RegistrationRefused);
     }

@@ -59,6 +59,7 @@ pub(super) fn note_to_fields(note: &LeaderNote) -> BTreeMap<i32, Bytes> {
         stays: note.wants_to_stay,
         birth_ms: note.epoch_start_time.map_or(-1, |time| time.0),
         held_replicas: held_replicas.collect(),
+        dormant_nodes: note.dormant_nodes.iter().map(|id| id.0).collect(),
         ..Default::default()
     };
 
@@ -86,6 +87,9 @@ pub(super) fn note_from_fields(fields: &BTreeMap<i32, Bytes>) -> LeaderNote {
     if !message.held_replicas.is_empty() {
         let held_replicas = message.held_replicas.iter().take(ProvenLoss::COUNT_MAX);
         note.proven_losses = held_replicas.map(proven_loss).collect();
+
+        let dormant_ids = message.dormant_nodes.iter().take(ProvenLoss::COUNT_MAX);
+        note.dormant_nodes = dormant_ids.copied().map(NodeId).collect();
     }
     note
 }

@@ -8,7 +8,7 @@ use crate::raft::machine::Raft;
 use crate::raft::messages::VoterNode;
 use crate::raft::step::Step;
 use crate::raft::transition::Transition;
-use crate::types::Epoch;
+use crate::types::{Epoch, Instant, NodeId};
 
 impl Raft {
     /// The loss of durable state from which this node is recovering.
@@ -35,6 +35,29 @@ impl Raft {
         } else {
             &[]
         }
+    }
+
+    /// The sorted ids of the nodes in [`Self::proven_losses`].
+    pub fn held_nodes(&self) -> &[NodeId] {
+        if self.is_leader() {
+            self.held.ids()
+        } else {
+            &[]
+        }
+    }
+
+    /// The held nodes whose proofs are dormant, sorted.
+    pub fn dormant_nodes(&self, now: Instant) -> Vec<NodeId> {
+        self.held.dormant_nodes(now)
+    }
+
+    /// Tells the leader which brokers are registered, because their proofs never become dormant.
+    /// Until the first call, only those are dormant that were so under the previous leader.
+    pub fn update_held_members(&mut self, is_broker: impl Fn(NodeId) -> bool, now: Instant) {
+        let voters = self.voters.nodes();
+        let is_member = |id| is_broker(id) || voters.iter().any(|voter| voter.key.id == id);
+        self.held
+            .update_members(is_member, self.config.fetch_timeout_ms, now);
     }
 
     /// The voters that this node reports in its status. During a recovery, these can be the voters
