@@ -16,7 +16,7 @@ at_level = cargo $(foreach crate,$(CRATES),--config profile.dev.package.$(crate)
 # The one optimised build of all long tests.
 OPTIMISING := $(call at_level,2)
 # The commit of the last release, from which `make upgrade` rolls.
-PREVIOUS_RELEASE := d787a374
+PREVIOUS_RELEASE := 0c8566d0
 # The first seed of the random tests in `make ci`.
 FRESH_SEED := $(shell cat .ci/seed)
 # The programs in protocol-tests/tasks.
