@@ -353,6 +353,7 @@ impl Core {
             next_offset: self.end,
             kraft_version: 1,
             voters: &[],
+            held_nodes: &[],
         };
         let records = rule(&view, &mut self.soft)?;
         let mut bytes = Vec::new();

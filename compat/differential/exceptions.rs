@@ -1,6 +1,7 @@
 //! Recognizes the exceptions of `docs/protection-rules.md` that requests alone can cause: a replica
-//! returns on a new disk, an election is doubtful, or Java keeps a removed replica eligible.
+//! returns on a new disk, an election is doubtful, or Java has a bug in its handling of the ELR.
 
+use kraftd_core::controller::levels;
 use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
 use kraftd_core::types::ids::is_reserved;
@@ -17,6 +18,7 @@ pub(super) fn is_exception(image: &Image, step: &Step, records: &[Logged], diffe
         .any(|it| match (&it.record.record, &step.request) {
             (Record::PartitionChange(it), _) if differs && may_be_doubtful(image, it) => true,
             (Record::PartitionChange(it), _) if differs && keeps_removed_replica(image, it) => true,
+            (Record::PartitionChange(it), _) if differs && meets_fixed_elr_bug(image, it) => true,
             (Record::RegisterBroker(it), _) => differs && leaves_replicas_without_id(image, it),
             (Record::PartitionChange(it), Request::AssignReplicasToDirs(request)) => {
                 let broker = image
@@ -64,6 +66,19 @@ fn keeps_removed_replica(image: &Image, change: &PartitionChangeRecord) -> bool 
     ];
     let is_removed = |id: &i32| *id >= 0 && !replicas.contains(id);
     candidates.iter().any(|ids| ids.iter().any(is_removed))
+}
+
+/// Whether the partition has another number of replicas than partition 0 (KAFKA-21266), or is
+/// offline and loses the last member of its ISR (KAFKA-21982).
+fn meets_fixed_elr_bug(image: &Image, change: &PartitionChangeRecord) -> bool {
+    let state_of = |index| Some(image.partition(change.topic_id, PartitionId(index))?.state);
+    let Some((old, first)) = state_of(change.partition_id).zip(state_of(0)) else {
+        return false;
+    };
+
+    let empties_isr = change.isr.as_ref().is_some_and(Vec::is_empty);
+    let has_other_replica_count = old.replicas().len() != first.replicas().len();
+    levels::elr_enabled(image) && (has_other_replica_count || (old.leader() < 0 && empties_isr))
 }
 
 fn leaves_replicas_without_id(image: &Image, new: &RegisterBrokerRecord) -> bool {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use super::steps::Step::*;
 use super::terms::Fate::{Erased, Kept, Offline};
 use super::terms::{A, ALL, B, C, NEWEST, SESSION};
+use super::twin::Twin;
 use super::{play, play_with_delay};
-use crate::harness::release;
+use crate::harness::{Kind, release};
 
 const UNCLEAN: &str = "unclean.leader.election.enable=true";
 
@@ -79,4 +80,38 @@ fn plain_crash_ends_sooner() {
         Expect("a", [Kept, Kept]),
     ]);
     assert!(own.waits[0].map(|it| 2 * it) < java.waits[0]);
+}
+
+/// KAFKA-21982. The last leader returns after the upgrade, with a lost tail or on a new disk.
+#[runs::with_suite]
+#[rustfmt::skip]
+fn elr_is_enabled_while_a_partition_is_offline() {
+    let outage = [
+        SetElr(0), Start(ALL), Create("a", ALL, &[]), Write, Write,
+        Stop(C), Stop(B), Crash(A), Start(&[B, C]), Fenced(A), SetElr(1),
+    ];
+    play(1, NEWEST, &[&outage[..], &[
+        CutTail(A, "a", 50), Start(&[A]),
+        Expect("a", [Offline, Kept]),
+    ]].concat());
+    play(1, NEWEST, &[&outage[..], &[
+        EmptyDisk(A), Start(&[A]),
+        Expect("a", [Offline, Offline]),
+        Stop(A), ElectUnclean,
+        Expect("a", [Kept, Kept]),
+    ]].concat());
+}
+
+/// The Java controller elects the last known leader that kraftd has recorded.
+#[runs::with_suite]
+#[rustfmt::skip]
+fn java_controller_replays_the_last_leader_from_before_elr() {
+    let mut twin = Twin::launch(Kind::Kraftd, 1, NEWEST, &[]);
+    for step in [
+        SetElr(0), Start(&[A, C]), Create("a", &[A], &[]), Write,
+        Crash(A), Fenced(A), SetElr(1), StartLoading(&[A]), ReturnToJava, FinishLoading(&[A]),
+        Expect("a", [Kept, Kept]),
+    ] {
+        step.play(&mut twin);
+    }
 }

@@ -79,6 +79,10 @@ pub(super) enum Step {
     InstallNewest,
     /// `metadata.version` and all other features.
     UpgradeFeatures,
+    /// Sets the level of `eligible.leader.replicas.version`, also while all brokers are down.
+    SetElr(i16),
+    /// The Java controller replaces the only voter, on its files.
+    ReturnToJava,
     /// The active controller; it starts again once another leads.
     CrashLeader,
     AddVoter,
@@ -165,6 +169,11 @@ impl Step {
                 }
             }
             Self::UpgradeFeatures => upgrade_features(twin),
+            Self::SetElr(level) => set_elr(twin, level),
+            Self::ReturnToJava => {
+                let voter = twin.leader();
+                twin.restart_as(voter, Kind::Java(NEWEST));
+            }
             Self::CrashLeader => crash_leader(twin),
             Self::AddVoter => add_voter(twin),
             Self::RemoveLeader => remove_leader(twin),
@@ -287,6 +296,14 @@ fn upgrade_features(twin: &mut Twin) {
         let described = twin.run_tool("FeatureCommand", "describe");
         described.contains(&format!("FinalizedVersionLevel: {release}-"))
     });
+}
+
+fn set_elr(twin: &mut Twin, level: i16) {
+    let action = if level == 0 { "downgrade" } else { "upgrade" };
+    let feature = format!("eligible.leader.replicas.version={level}");
+    let place = ["--bootstrap-controller", &twin.controller_addresses()];
+    let main = "org.apache.kafka.tools.FeatureCommand";
+    twin.tool_at(place, main, &[action, "--feature", &feature]);
 }
 
 fn add_voter(twin: &mut Twin) {

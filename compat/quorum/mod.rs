@@ -8,6 +8,7 @@
 mod adoption;
 pub(crate) mod audit;
 pub(crate) mod faults;
+mod held;
 pub(crate) mod messages;
 mod power_cut;
 mod recovery;

@@ -82,6 +82,7 @@ impl<'a> Controller<'a> {
             next_offset: Offset(self.end),
             kraft_version: 0,
             voters: &[],
+            held_nodes: &[],
         };
         rule(&view, &mut self.soft)
     }

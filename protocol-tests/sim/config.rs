@@ -327,6 +327,9 @@ impl Config {
             // Kafka's default, because a fetch waits for its usual half second.
             self.cluster.session_ms = 9_000;
         }
+        if edge == Edge::LateElr {
+            self.cluster.has_elr = false;
+        }
         if edge == Edge::UntestedAddresses {
             self.kraft_version = 1;
         }

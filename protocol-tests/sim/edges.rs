@@ -24,6 +24,8 @@ pub(crate) enum Edge {
     LateBrokers,
     StopOfEverything,
     UntestedAddresses,
+    HeldBrokers,
+    LateElr,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -171,6 +173,8 @@ impl Edge {
             Self::LateBrokers => "a broker that finds the leader late is not fenced",
             Self::StopOfEverything => "brokers that stop with the controllers end cleanly",
             Self::UntestedAddresses => "a leader announces an address that works",
+            Self::HeldBrokers => "a held broker is skipped, delays nobody and loses no message",
+            Self::LateElr => "enabling ELR strands no partition that is offline",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -216,6 +220,8 @@ impl Edge {
                 | Self::LongAdvice
                 | Self::LateBrokers
                 | Self::StopOfEverything
+                | Self::HeldBrokers
+                | Self::LateElr
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

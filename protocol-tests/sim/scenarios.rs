@@ -271,6 +271,7 @@ impl Scenario {
             .chain([Self::Edge(Edge::Comparison(Comparison::Claims))])
             .chain([Edge::LateBrokers, Edge::StopOfEverything].map(Self::Edge))
             .chain([Self::Edge(Edge::UntestedAddresses)])
+            .chain([Edge::HeldBrokers, Edge::LateElr].map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

@@ -259,8 +259,8 @@ impl PartitionImpact {
 
 /// Finds the active brokers outside `nodes` on which a stop cannot rely. Returns two sets:
 ///
-/// * The *silent* brokers count as down. They are sick, have stopped fetching metadata, or wait for
-///   the shutdown guard to let them stop.
+/// * The *silent* brokers count as down. They are sick or held, have stopped fetching metadata, or
+///   wait for the shutdown guard to let them stop.
 /// * The *unseen* brokers probably run, but no recent fetch or heartbeat proves it.
 pub fn silent_and_unseen_brokers(
     image: &Image,
@@ -290,8 +290,9 @@ pub fn silent_and_unseen_brokers(
         let waits_to_stop = quorum.has_note(id, NoteKind::Delayed);
         let is_unproven =
             quorum.unproven_nodes.contains(&id) || quorum.has_note(id, NoteKind::Absent);
+        let is_impaired = sick_brokers.contains(&id.0) || quorum.has_note(id, NoteKind::Held);
 
-        if has_stopped_fetching == Some(true) || waits_to_stop || sick_brokers.contains(&id.0) {
+        if has_stopped_fetching == Some(true) || waits_to_stop || is_impaired {
             silent_brokers.insert(id.0);
         } else if has_stopped_fetching.is_none() || is_unproven {
             unseen_brokers.insert(id.0);

@@ -114,6 +114,7 @@ impl Broker {
         let replica = self.replicas.get(&(partition.topic_id, partition.index.0));
         let replica = replica.filter(|replica| match &replica.role {
             Role::Offline => false,
+            _ if partition.current_leader_epoch() < 0 => true,
             Role::Follower { epoch, .. } => *epoch == partition.leader_epoch,
             Role::Leader(leader) => leader.epoch == partition.leader_epoch,
         });

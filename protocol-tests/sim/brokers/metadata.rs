@@ -12,6 +12,9 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey};
 use crate::journal::Journal;
 use crate::laws::Laws;
 
+/// More than any run writes.
+const LOST_RECORDS: i64 = 1 << 40;
+
 /// A Fetch has the sender's high watermark from Kafka 4.1 on.
 #[derive(Clone, Copy)]
 pub(crate) enum FetchVersion {
@@ -30,6 +33,8 @@ pub(crate) struct Metadata {
     pub leader: Option<usize>,
     /// It applies nothing, but still finds the leader.
     pub is_frozen: bool,
+    /// Its fetches claim committed records that no voter has, so that the leader holds it.
+    pub has_lost_records: bool,
     download: Option<(OffsetAndEpoch, BytesMut)>,
 }
 
@@ -40,6 +45,17 @@ impl Metadata {
     }
 
     pub(crate) fn request(&self, replica: ReplicaKey, version: FetchVersion) -> Request {
+        let mut request = self.true_request(replica, version);
+        if let Request::Fetch(fetch) = &mut request
+            && self.has_lost_records
+        {
+            fetch.fetch_offset += LOST_RECORDS;
+            fetch.high_watermark = fetch.fetch_offset;
+        }
+        request
+    }
+
+    fn true_request(&self, replica: ReplicaKey, version: FetchVersion) -> Request {
         match &self.download {
             Some((id, bytes)) => Request::FetchSnapshot(FetchSnapshotRequest {
                 cluster_id: None,

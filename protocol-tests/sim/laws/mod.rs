@@ -15,6 +15,7 @@ pub(crate) mod elections_keep_messages;
 pub(crate) mod epoch_stable;
 pub(crate) mod epochs_last;
 pub(crate) mod gaps_complete;
+pub(crate) mod held_brokers_skipped;
 pub(crate) mod histories_apart;
 pub(crate) mod images_equal;
 pub(crate) mod leaders_valid;
@@ -50,6 +51,7 @@ pub(crate) struct Laws {
     pub committed: committed_never_lost::Law,
     pub gaps: gaps_complete::Law,
     pub guard: shutdowns_guarded::Law,
+    pub holds: held_brokers_skipped::Law,
     pub images: images_equal::Law,
     pub leaders: one_leader_an_epoch::Law,
     pub listed: only_sick_listed::Law,

@@ -131,6 +131,7 @@ fn fenced(image: &Image, settings: &Settings, ids: &[i32]) -> Image {
             next_offset: Offset::ZERO,
             kraft_version: 0,
             voters: &[],
+            held_nodes: &[],
         };
         let mut soft = SoftState::new(settings, &image, view.now, 0);
         let decision = controller::decide(&view, &mut soft, 2, &Context::default(), request);

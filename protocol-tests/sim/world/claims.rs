@@ -29,6 +29,28 @@ impl World {
         self.remove_an_eligible_replica(order);
     }
 
+    /// The last leader returns after the upgrade, without its tail or on a new disk.
+    pub(super) fn enable_elr_while_offline(&mut self) {
+        let [first, second, third] = self.order();
+        let messages = self.acknowledge_more(first);
+        self.crash_in_turn(&[third, second, first]);
+        self.administer(2, admin::upgrade(ELR_VERSION, 1));
+        self.until_cluster("ELR", |world| {
+            world.laws.images.newest().features().level(ELR_VERSION) > 0
+        });
+
+        if self.queries.rng.below(2) == 0 {
+            self.cut_tail(first, 1);
+            self.start_in_turn(&[second, third, first]);
+        } else {
+            self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
+            self.start_in_turn(&[second, third, first]);
+            self.until_answered(first);
+            self.request_unclean_elections(60_000);
+        }
+        self.until_all_kept(first, &messages);
+    }
+
     /// An unclean election of the second replica waits for the third, and the last leader returns.
     fn return_during_a_requested_election(&mut self, [first, second, third]: Order) {
         self.crash_in_turn(&[third, second, first]);

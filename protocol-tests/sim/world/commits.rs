@@ -32,6 +32,7 @@ impl World {
         let Laws {
             gaps,
             guard,
+            holds,
             images,
             listed,
             logs,
@@ -62,7 +63,8 @@ impl World {
                 *self.counts.entry(event).or_default() += 1;
             }
             let of_guard = guard.record(before, record, end.epoch, self.now);
-            for event in of_messages.into_iter().chain(of_guard) {
+            let of_holds = holds.record(before, record, &replicas);
+            for event in [of_messages, of_guard, of_holds].into_iter().flatten() {
                 *self.counts.entry(event).or_default() += 1;
             }
             if matches!(record, Record::BrokerRegistrationChange(_)) && guard.is_on() {

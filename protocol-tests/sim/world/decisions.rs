@@ -103,7 +103,9 @@ impl World {
             return;
         }
         let (epoch, end) = (node.raft().epoch(), node.next_offset());
-        if watch.ledger.as_ref().is_none_or(|it| it.epoch != epoch) {
+        if self.laws.holds.has_begun {
+            watch.ledger = None;
+        } else if watch.ledger.as_ref().is_none_or(|it| it.epoch != epoch) {
             (watch.ledger, cause) = (Some(Ledger::new(epoch, end)), Some(Cause::Activation));
         }
         if let Some(ledger) = &mut watch.ledger {

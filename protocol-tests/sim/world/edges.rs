@@ -38,6 +38,8 @@ impl World {
             Edge::LateBrokers => self.find_the_leader_late(),
             Edge::StopOfEverything => self.stop_everything(),
             Edge::UntestedAddresses => self.advertise_untested_addresses(),
+            Edge::HeldBrokers => self.hold_brokers(),
+            Edge::LateElr => self.enable_elr_while_offline(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

@@ -73,7 +73,8 @@ impl World {
         };
         self.check_jump(at, process.node.raft().epoch());
         self.top_epoch = self.top_epoch.max(process.node.raft().epoch());
-        if !process.node.raft().proven_losses().is_empty() && !self.has_hostile_peers {
+        let has_invented_claims = self.has_hostile_peers || self.laws.holds.has_begun;
+        if !process.node.raft().proven_losses().is_empty() && !has_invented_claims {
             self.laws.losses.is_proven(at);
         }
         let split = process.node.raft().conflict();

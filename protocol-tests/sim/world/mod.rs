@@ -25,6 +25,7 @@ mod failover;
 mod faults;
 mod file_faults;
 mod healing;
+mod held_brokers;
 mod illness;
 mod impostor;
 mod interruptions;
@@ -180,7 +181,11 @@ impl World {
         let mut root = SplitMix::new(seed);
         let mut config = Config::draw(&mut root, script);
         if let Some(Scenario::Edge(
-            Edge::Comparison(_) | Edge::LoadingBrokers | Edge::PastRuns | Edge::WholePowerCut,
+            Edge::Comparison(_)
+            | Edge::LoadingBrokers
+            | Edge::PastRuns
+            | Edge::WholePowerCut
+            | Edge::HeldBrokers,
         )) = script
         {
             config.cluster.has_elr = seed % 2 == 1;

@@ -104,7 +104,11 @@ impl Queries {
                     Edge::Comparison(_) | Edge::Interrupted(Interrupted::Comparison) | Edge::OptOut,
                 )) => 8_000,
                 Kind::Script(Scenario::Edge(
-                    Edge::LoadingBrokers | Edge::PastRuns | Edge::WholePowerCut,
+                    Edge::LoadingBrokers
+                    | Edge::PastRuns
+                    | Edge::WholePowerCut
+                    | Edge::HeldBrokers
+                    | Edge::LateElr,
                 )) => 500,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),

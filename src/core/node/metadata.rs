@@ -102,7 +102,7 @@ impl Metadata {
     pub(super) fn view<'a>(
         &'a self,
         settings: &'a Settings,
-        raft: &Raft,
+        raft: &'a Raft,
         next_offset: Offset,
         now: Now,
         voters: &'a [NodeId],
@@ -115,6 +115,7 @@ impl Metadata {
             next_offset,
             kraft_version: raft.kraft_version().cast_signed(),
             voters,
+            held_nodes: raft.held_nodes(),
         }
     }
 

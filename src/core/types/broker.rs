@@ -120,6 +120,8 @@ pub enum NoteKind {
     /// The broker sends heartbeats, and another process tries to register its id. The sentence is
     /// the address that this process advertises, if it has one.
     SecondProcess = 18,
+    /// The broker gets no metadata, because it has some that the quorum has lost.
+    Held = 19,
 }
 
 impl NoteKind {
@@ -144,6 +146,7 @@ impl NoteKind {
             Self::NoSuperUser,
             Self::Awaited,
             Self::SecondProcess,
+            Self::Held,
         ];
         all.into_iter().find(|kind| *kind as i8 == number)
     }

@@ -224,6 +224,10 @@ impl fmt::Display for LogEnd {
     }
 }
 
+/// The leader epoch of a [`QueriedPartition`] that a broker answers whichever epoch it knows. No
+/// log has a higher one.
+pub const ANY_LEADER_EPOCH: i32 = i32::MAX;
+
 /// A partition in a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueriedPartition {
@@ -239,6 +243,16 @@ pub struct QueriedPartition {
 }
 
 impl QueriedPartition {
+    /// The `currentLeaderEpoch` of a request, in which -1 turns the broker's check off.
+    #[must_use]
+    pub const fn current_leader_epoch(&self) -> i32 {
+        if self.leader_epoch == ANY_LEADER_EPOCH {
+            -1
+        } else {
+            self.leader_epoch
+        }
+    }
+
     #[must_use]
     pub fn asks_for_batches(&self) -> bool {
         let questions = self.questions.as_deref();

@@ -53,7 +53,15 @@ pub struct Open {
 /// # Errors
 /// A fact is missing.
 pub fn is_more_complete(rival: &LogEnd, choice: &LogEnd) -> Result<bool, Open> {
-    if rival.end <= choice.end {
+    Ok(rival.end > choice.end && is_as_complete(rival, choice)?)
+}
+
+/// Whether `rival` has all messages of `choice`. That suffices if the choice is a held broker.
+///
+/// # Errors
+/// A fact is missing.
+pub fn is_as_complete(rival: &LogEnd, choice: &LogEnd) -> Result<bool, Open> {
+    if rival.end < choice.end {
         return Ok(false);
     }
 

@@ -25,7 +25,7 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::{Cause, ListsByCondition, PartitionSurvey, Scope};
 use crate::finding::{Effect, Finding, Severity};
 use crate::remedies::Action;
-use crate::remedies::candidates::is_being_compared;
+use crate::remedies::candidates::{awaited_held_broker, held_broker_wait_text, is_being_compared};
 use crate::remedies::explain::{earliest_onset, isr_shortage_text, would_lead_with_empty_replica};
 use crate::remedies::premise::Premise;
 
@@ -104,16 +104,24 @@ fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &ListsByCon
     finding
 }
 
-/// Adds to the advice how the `offline` partitions can get a leader: through the comparison of the
-/// replicas' logs that the controller is running, or with `kraftd elect`.
+/// Adds to the advice how the `offline` partitions can get a leader: through the end of a broker's
+/// hold, the comparison of the replicas' logs that the controller is running, or `kraftd elect`.
 fn add_election_advice(
     subject: &Subject<'_>,
     finding: &mut Finding,
     offline_partitions: &PartitionList,
     has_elect_command: &mut bool,
 ) {
+    let held_broker = subject
+        .partitions(offline_partitions)
+        .find_map(|partition| awaited_held_broker(subject, partition));
+    if let Some(id) = held_broker {
+        finding.advice += &format!(" {}", held_broker_wait_text(id));
+    }
+
     let (compared_partitions, other_partitions): (Vec<_>, Vec<_>) = subject
         .partitions(offline_partitions)
+        .filter(|partition| awaited_held_broker(subject, *partition).is_none())
         .partition(|partition| is_being_compared(subject, *partition));
 
     if !compared_partitions.is_empty()
@@ -158,9 +166,11 @@ const REPLACED_DISK_ADVICE: &str = "Such a replica is refilled from its leader. 
 /// Builds the finding for a cause of unhealthy partitions, without measurements or partition lists.
 /// `lists` has the affected partitions, by condition.
 fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Finding {
-    let mut offline_partitions = subject.partitions(&lists[Condition::Offline as usize]);
+    let offline_partitions = || subject.partitions(&lists[Condition::Offline as usize]);
     let awaits_comparison =
-        offline_partitions.all(|partition| is_being_compared(subject, partition));
+        offline_partitions().all(|partition| is_being_compared(subject, partition));
+    let awaits_held_broker =
+        offline_partitions().all(|partition| awaited_held_broker(subject, partition).is_some());
 
     let (check, broker, statement, advice) = match cause {
         Cause::BrokerDown(id) => return broker_down::finding(subject, id, lists),
@@ -205,6 +215,12 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
             None,
             "A leader election is waiting for a comparison of the replicas' logs".to_owned(),
             COMPARISON_WAIT_ADVICE.to_owned(),
+        ),
+        Cause::NoCandidate if awaits_held_broker => (
+            Check::NoCandidate,
+            None,
+            "The replica that Kafka would elect is on a held broker".to_owned(),
+            "End that hold.".to_owned(),
         ),
         Cause::NoCandidate => (
             Check::NoCandidate,
@@ -487,9 +503,7 @@ fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
             .image()
             .broker(**id)
             .is_some_and(|broker| !broker.fenced);
-        is_unfenced
-            && **age_ms > BROKER_SILENT_MS
-            && !subject.quorum().has_note(**id, NoteKind::Sick)
+        is_unfenced && **age_ms > BROKER_SILENT_MS && !has_other_finding(subject, **id)
     });
 
     let findings = silent_brokers.map(|(id, age_ms)| {
@@ -509,6 +523,12 @@ fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
+/// Whether another finding explains why the leader counts no fetch of broker `id`.
+fn has_other_finding(subject: &Subject<'_>, id: NodeId) -> bool {
+    let mut kinds = [NoteKind::Sick, NoteKind::Held].into_iter();
+    kinds.any(|kind| subject.quorum().has_note(id, kind))
+}
+
 /// Reports the unfenced brokers that have not fetched from the quorum's new leader. A new leader
 /// starts a full session for every active broker, so even a dead broker stays unfenced for a while.
 fn unconfirmed_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
@@ -522,7 +542,7 @@ fn unconfirmed_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let registered_brokers = subject.image().brokers().iter();
     let unconfirmed_ids = registered_brokers
         .filter(|(id, broker)| {
-            !broker.fenced && !has_fetched(id) && !quorum.has_note(**id, NoteKind::Sick)
+            !broker.fenced && !has_fetched(id) && !has_other_finding(subject, **id)
         })
         .map(|(id, _)| id.0);
 

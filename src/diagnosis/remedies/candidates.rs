@@ -3,6 +3,7 @@
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::partition_change::PartitionChangeBuilder;
 use kraftd_core::controller::partitions::rules::ElectionRules;
+use kraftd_core::controller::safeguards::HeldBrokers;
 use kraftd_core::image::{FoundPartition, Image, Partition};
 use kraftd_core::records::Record;
 use kraftd_core::types::{Note, NoteKind};
@@ -103,6 +104,38 @@ pub(crate) fn reported_log_ends<'a>(
         })
 }
 
+/// The held broker for which the election of an offline partition waits, if there is one.
+pub(crate) fn awaited_held_broker(
+    subject: &Subject<'_>,
+    partition: FoundPartition<'_>,
+) -> Option<i32> {
+    let mut held_ids = Vec::from_iter(subject.notes(NoteKind::Held).map(|note| note.broker));
+    if held_ids.is_empty() || partition.state.leader() >= 0 {
+        return None;
+    }
+    held_ids.sort_unstable();
+    let held_brokers = HeldBrokers(&held_ids);
+
+    // Without a claim, Kafka elects a held broker only as the first running replica.
+    let unclean_winner = || {
+        let change = hypothetical_change(subject.election_rules(), partition);
+        elected_leader(change, Election::Unclean)
+            .filter(|id| held_brokers.contains(*id) && allows_unclean(subject, partition))
+    };
+    held_brokers
+        .claim_in(subject.image(), partition.state)
+        .or_else(unclean_winner)
+}
+
+/// Says why a partition waits for the held broker `id`, and what ends the wait.
+pub(crate) fn held_broker_wait_text(id: i32) -> String {
+    format!(
+        "The election waits for broker {id}, which gets no metadata while it is held (see \
+         metadata-lost). Until that hold ends, even an unclean election chooses only another \
+         member of the ISR or ELR, or a replica that provably has all messages of broker {id}."
+    )
+}
+
 /// Whether the controller is comparing the logs of the partition's replicas, after which it will
 /// elect a leader by itself.
 pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition<'_>) -> bool {
@@ -113,6 +146,7 @@ pub(crate) fn is_being_compared(subject: &Subject<'_>, partition: FoundPartition
     // the controller could elect a leader.
     let mut notes = subject.notes(NoteKind::Comparing);
     partition.state.leader() < 0
+        && awaited_held_broker(subject, partition).is_none()
         && notes.any(|note| {
             elected_leader(hypothetical_change(rules, partition), Election::Online).is_some()
                 || (rules.image.may_lead(partition.state, note.broker.0)

@@ -11,8 +11,8 @@ use kraftd_core::types::format::age_ms;
 use kraftd_core::types::{NodeId, NoteKind};
 
 use super::candidates::{
-    allows_unclean, elected_leader, guess_best_replica, hypothetical_change, is_being_compared,
-    is_leader_candidate, is_new_replica, reported_log_ends,
+    allows_unclean, awaited_held_broker, elected_leader, guess_best_replica, held_broker_wait_text,
+    hypothetical_change, is_being_compared, is_leader_candidate, is_new_replica, reported_log_ends,
 };
 use super::premise::Premise;
 use crate::facts::condition::Condition;
@@ -98,6 +98,9 @@ pub fn explain(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Option<E
 fn controller_action_text(subject: &Subject<'_>, partition: FoundPartition<'_>) -> String {
     if partition.state.leader() >= 0 {
         return String::new();
+    }
+    if let Some(id) = awaited_held_broker(subject, partition) {
+        return format!(" {}", held_broker_wait_text(id));
     }
 
     let unclean_winner = elected_leader(
@@ -378,6 +381,11 @@ fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) ->
     });
     let mut remedies = Vec::from_iter(recovery_remedies);
     remedies.sort_by_key(|remedy| remedy.may_lose as u8);
+
+    // No election can be forced, and the finding `metadata-lost` says how to end the hold.
+    if awaited_held_broker(subject, partition).is_some() {
+        return remedies;
+    }
 
     // The last resort is an unclean election. If no replica runs and none will return, the last
     // resort is to recreate the partition empty.

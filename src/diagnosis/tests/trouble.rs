@@ -469,6 +469,7 @@ fn elected_by_the_controller(cluster: &Cluster, demoted: &str) -> Vec<i32> {
         next_offset: Offset(1_000),
         kraft_version: 0,
         voters: &[],
+        held_nodes: &[],
     };
     let mut soft = SoftState::new(&settings, view.image, view.now, 1);
     let records = periodic::run(&view, &mut soft).into_iter();

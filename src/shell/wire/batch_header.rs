@@ -24,7 +24,7 @@ pub(crate) const KEPT_BYTES: usize = 128;
 pub(crate) fn request(partition: &QueriedPartition, offset: i64) -> FetchRequest {
     let fetched = FetchPartition::default()
         .with_partition(partition.index.0)
-        .with_current_leader_epoch(partition.leader_epoch)
+        .with_current_leader_epoch(partition.current_leader_epoch())
         .with_fetch_offset(offset)
         .with_partition_max_bytes(1);
     let topic = FetchTopic::default()

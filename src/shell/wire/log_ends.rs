@@ -66,7 +66,7 @@ pub(crate) fn list_by_time(times: &[(&QueriedPartition, i64)]) -> m::ListOffsets
     let partition = |(queried, timestamp): &(&QueriedPartition, i64)| {
         ListOffsetsPartition::default()
             .with_partition_index(queried.index.0)
-            .with_current_leader_epoch(queried.leader_epoch)
+            .with_current_leader_epoch(queried.current_leader_epoch())
             .with_timestamp(*timestamp)
     };
 
@@ -154,7 +154,7 @@ pub(crate) fn fetch(epochs: &[(&QueriedPartition, i32)]) -> m::FetchRequest {
     let partition = |(queried, epoch): &(&QueriedPartition, i32)| {
         FetchPartition::default()
             .with_partition(queried.index.0)
-            .with_current_leader_epoch(queried.leader_epoch)
+            .with_current_leader_epoch(queried.current_leader_epoch())
             .with_fetch_offset(i64::MAX)
             .with_last_fetched_epoch(*epoch)
     };

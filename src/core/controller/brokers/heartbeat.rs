@@ -273,7 +273,7 @@ fn next_state(
         ControlState::ControlledShutdown => {
             // The other brokers must know the new leaders before this one stops.
             let offset = soft.brokers.shutdown_offset(broker.id).unwrap_or(i64::MAX);
-            if !leads_partitions() && offset <= soft.brokers.lowest_active_offset(view.image) {
+            if !leads_partitions() && offset <= soft.brokers.lowest_active_offset(view) {
                 ControlState::ShutdownNow
             } else {
                 ControlState::ControlledShutdown

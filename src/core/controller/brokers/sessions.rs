@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::late_brokers::LateBrokers;
 use crate::controller::View;
+use crate::controller::safeguards::HeldBrokers;
 use crate::image::{Broker, Image};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset};
 
@@ -255,13 +256,14 @@ impl Sessions {
     }
 
     /// The lowest metadata offset that an active broker has reported, or `i64::MAX` if no broker is
-    /// active.
+    /// active. A held broker does not count, because its offset never rises.
     #[must_use]
-    pub fn lowest_active_offset(&self, image: &Image) -> i64 {
-        let is_unfenced = |id: NodeId| image.broker(id).is_some_and(|broker| !broker.fenced);
+    pub fn lowest_active_offset(&self, view: &View<'_>) -> i64 {
+        let is_unfenced = |id: NodeId| view.image.broker(id).is_some_and(|broker| !broker.fenced);
         let states = self.states.iter();
         states
             .filter(|(id, state)| is_unfenced(**id) && state.shutdown_offset.is_none())
+            .filter(|(id, _)| !HeldBrokers::of(view).contains(id.0))
             .map(|(_, state)| state.metadata_offset)
             .min()
             .unwrap_or(i64::MAX)

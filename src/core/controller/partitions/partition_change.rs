@@ -156,8 +156,8 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.record(None).record
     }
 
-    /// Builds the record. If `gate` makes the election wait for a log comparison, the partition
-    /// gets no leader, and the result has the deferred election.
+    /// Builds the record. If a held broker or `gate` makes the election wait for a log comparison,
+    /// the partition gets no leader, and the result has the deferred election.
     #[must_use]
     pub(in crate::controller) fn record(
         mut self,
@@ -167,8 +167,10 @@ impl<'a> PartitionChangeBuilder<'a> {
         self.complete_reassignment();
         self.update_elr();
 
-        let must_wait =
-            |choice| gate.is_some_and(|gate| gate.defers(self.partition, &self.replicas, choice));
+        let must_wait = |choice| {
+            self.awaits_held_broker(choice)
+                || gate.is_some_and(|gate| gate.defers(self.partition, &self.replicas, choice))
+        };
         let (choice, deferred) = match self.leader_choice() {
             Some(choice) if must_wait(choice) => {
                 (None, Some(DeferredElection::new(self.partition, choice)))
@@ -209,9 +211,18 @@ impl<'a> PartitionChangeBuilder<'a> {
     pub fn record_if_clean_election(mut self) -> Option<VersionedRecord> {
         self.complete_reassignment();
         self.update_elr();
-        self.leader_choice()
-            .filter(|choice| choice.basis == ElectionBasis::InIsrOrElr)?;
+        let choice = self.leader_choice()?;
+        if choice.basis != ElectionBasis::InIsrOrElr || self.awaits_held_broker(choice) {
+            return None;
+        }
         self.record_without_comparison()
+    }
+
+    /// Whether `choice` is a held broker, which would never learn of its election.
+    fn awaits_held_broker(&self, choice: LeaderChoice) -> bool {
+        let broker = choice.broker;
+        let stays_leader = || broker == self.old.leader() && self.can_lead(broker);
+        self.rules.held_brokers.contains(broker) && !stays_leader()
     }
 
     /// Whether this change leaves the ISR as it is, and keeps the replica of `broker`.
@@ -325,10 +336,17 @@ impl<'a> PartitionChangeBuilder<'a> {
             return;
         }
 
-        // A leader from the ELR moves from there into the ISR.
+        // A leader from the ELR moves from there into the ISR. Only held brokers can still be in
+        // that ISR. They have all committed messages, so they take its place.
         if self.elr.contains(&leader) {
-            self.isr = Cow::Owned(vec![leader]);
-            self.elr.to_mut().retain(|&id| id != leader);
+            let skipped = std::mem::replace(&mut self.isr, Cow::Owned(vec![leader]));
+            let elr = self.elr.to_mut();
+            elr.retain(|&id| id != leader);
+            elr.extend(
+                skipped
+                    .iter()
+                    .filter(|id| self.rules.held_brokers.contains(**id)),
+            );
         }
 
         record.leader = leader;
@@ -355,9 +373,13 @@ impl<'a> PartitionChangeBuilder<'a> {
                 &[]
             },
         };
-        choose_leader(self.rules, &proposed_partition, self.election, |id| {
-            self.can_lead(id)
-        })
+        choose_leader(
+            self.rules,
+            self.old,
+            &proposed_partition,
+            self.election,
+            |id| self.can_lead(id),
+        )
     }
 
     fn can_lead(&self, broker: i32) -> bool {

@@ -1,7 +1,7 @@
 //! The cluster-wide state on which the change of a partition depends.
 
 use crate::controller::levels;
-use crate::controller::safeguards::{BrokerList, SafeguardPolicy};
+use crate::controller::safeguards::{BrokerList, HeldBrokers, SafeguardPolicy};
 use crate::image::Image;
 use crate::types::features::MetadataVersion;
 
@@ -24,6 +24,8 @@ pub struct ElectionRules<'a> {
     pub demoted_brokers: BrokerList<'a>,
     /// The brokers that are listed as sick. Elections avoid them even more than demoted brokers.
     pub sick_brokers: BrokerList<'a>,
+    /// The brokers that get no metadata. They keep their leaderships, but get no new ones.
+    pub held_brokers: HeldBrokers<'a>,
 }
 
 impl<'a> ElectionRules<'a> {
@@ -37,6 +39,7 @@ impl<'a> ElectionRules<'a> {
             image,
             demoted_brokers: policy.demoted(),
             sick_brokers: SafeguardPolicy::sick_brokers(image),
+            held_brokers: policy.held_brokers,
         }
     }
 

@@ -304,6 +304,7 @@ impl Rehearsal {
             next_offset,
             kraft_version: 0,
             voters: &[self.settings.node_id],
+            held_nodes: &[],
         };
         let context = Context {
             forwarded: true,

@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::SafeguardPolicy;
 use super::unfenced_period::{UNREACHABLE_MS, UnfencedPeriod};
+use super::{HeldBrokers, SafeguardPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
 use crate::records::Endpoint;
 use crate::types::cleanup::Cleanup;
 use crate::types::log_end::{
-    LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure, Question, Questions,
-    Wanted,
+    ANY_LEADER_EPOCH, LogAnswer, LogEnd, LogQuery, NoLogEnd, QueriedPartition, QueryFailure,
+    Question, Questions, Wanted,
 };
 use crate::types::{BrokerEpoch, Instant, NodeId, NoteKind, SecurityProtocol, Uuid, quote};
 
@@ -609,9 +609,16 @@ pub fn queried_partition(
 fn build_comparison_query(
     view: &View<'_>,
     broker: &Broker,
-    partitions: Vec<QueriedPartition>,
+    mut partitions: Vec<QueriedPartition>,
 ) -> Option<LogQuery> {
     let listener = query_listener(view.settings, broker)?;
+
+    // A held broker learns no new leader epoch, and would reject the query.
+    if HeldBrokers::of(view).contains(broker.id.0) {
+        for partition in &mut partitions {
+            partition.leader_epoch = ANY_LEADER_EPOCH;
+        }
+    }
     build_query(broker, listener, Wanted::Extents, partitions)
 }
 

@@ -1,5 +1,5 @@
 //! Applies the safeguards to Kafka's election of a partition leader: ranks demoted and sick brokers
-//! last.
+//! last, and skips held ones.
 
 use std::borrow::Cow;
 
@@ -7,11 +7,30 @@ use crate::controller::partitions::election::{
     Election, ElectionBasis, LeaderChoice, ProposedPartition, kafka_choice,
 };
 use crate::controller::partitions::rules::ElectionRules;
+use crate::image::Partition;
 use crate::types::NodeId;
+
+/// The replica that should lead after the `proposed` change of the `old` partition. It can be a
+/// held broker, for which the election must wait.
+pub(in crate::controller) fn choose_leader(
+    rules: ElectionRules<'_>,
+    old: Partition<'_>,
+    proposed: &ProposedPartition<'_>,
+    kind: Election,
+    may_lead: impl Fn(i32) -> bool,
+) -> Option<LeaderChoice> {
+    let choice = ranked_choice(rules, proposed, kind, &may_lead)?;
+
+    let elect_among = |partition: &ProposedPartition<'_>, is_included: &dyn Fn(i32) -> bool| {
+        ranked_choice(rules, partition, kind, |id| is_included(id) && may_lead(id))
+    };
+    let held_brokers = rules.held_brokers;
+    Some(held_brokers.correct(rules.image, old, proposed, choice, elect_among))
+}
 
 /// The replica that Kafka would elect if the demoted brokers, and after them the sick ones, were at
 /// the end of the partition's replica list.
-pub(in crate::controller) fn choose_leader(
+fn ranked_choice(
     rules: ElectionRules<'_>,
     partition: &ProposedPartition<'_>,
     kind: Election,

@@ -66,7 +66,7 @@
 //!
 //! # Departures from Kafka outside of this folder
 //!
-//! These stay on with `kraftd.protections.enable=false`.
+//! These stay on with `kraftd.protections.enable=false`, as does `held_brokers` in this folder.
 //!
 //! * `brokers/handover.rs` moves a broker's leaders in steps. A new active controller finishes
 //!   those steps: it tries at once to elect leaders for the partitions without one.
@@ -88,6 +88,7 @@ mod demotion;
 mod draft;
 mod election;
 mod events;
+mod held_brokers;
 mod log_comparison;
 mod notes;
 mod opt_out;
@@ -107,6 +108,7 @@ pub(super) use draft::DecisionDraft;
 pub(super) use election::choose_leader;
 pub(super) use events::HeartbeatOutcome;
 pub use events::Safeguards;
+pub use held_brokers::HeldBrokers;
 pub use log_comparison::ComparisonCounts;
 pub(super) use log_comparison::gate::{ComparisonGate, DeferredElection};
 pub(super) use log_comparison::waiting_election::PendingClaim;

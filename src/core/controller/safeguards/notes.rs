@@ -74,6 +74,13 @@ impl Safeguards {
             .map(|(id, _)| *id);
         notes.extend(held.take(ID_NOTES_MAX).map(without_text(NoteKind::NewDisk)));
 
+        let brokers_without_metadata = view.held_nodes.iter().copied();
+        notes.extend(
+            brokers_without_metadata
+                .filter(|id| view.image.broker(*id).is_some())
+                .map(without_text(NoteKind::Held)),
+        );
+
         let crashed = self.crash_detector.fenced_brokers();
         notes.extend(
             crashed

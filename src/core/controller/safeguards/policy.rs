@@ -1,6 +1,7 @@
 //! Resolves the effective values of the safeguards' `kraftd.*` configs. The controller and the
 //! diagnostic commands both use this code, so they come to the same result.
 
+use super::HeldBrokers;
 use crate::controller::configs::topic::Layers;
 use crate::controller::configs::unclean::UncleanElections;
 use crate::controller::configs::{own, parse_dynamic_number};
@@ -48,6 +49,8 @@ impl StaticConfigSource for Settings {
 pub struct SafeguardPolicy<'a> {
     pub image: &'a Image,
     static_config: &'a dyn StaticConfigSource,
+    /// Only the active controller knows these.
+    pub held_brokers: HeldBrokers<'a>,
 }
 
 impl<'a> SafeguardPolicy<'a> {
@@ -56,12 +59,16 @@ impl<'a> SafeguardPolicy<'a> {
         Self {
             image,
             static_config,
+            held_brokers: HeldBrokers::default(),
         }
     }
 
     /// The effective safeguard configs for the metadata and the static config in `view`.
     pub fn of(view: &View<'a>) -> Self {
-        Self::resolve(view.image, view.settings)
+        Self {
+            held_brokers: HeldBrokers::of(view),
+            ..Self::resolve(view.image, view.settings)
+        }
     }
 
     /// The effective value of config `key`: a valid dynamic value, or else the static one.

@@ -166,8 +166,8 @@ struct ShutdownForecast<'a> {
     rules: ElectionRules<'a>,
     min_isr_defaults: MinIsrDefaults,
     unclean_elections: UncleanElections,
-    /// The brokers that we do not count on: those that are sick, are not active, or have no recent
-    /// heartbeat.
+    /// The brokers that we do not count on: those that are sick or held, are not active, or have no
+    /// recent heartbeat.
     unavailable_brokers: BTreeSet<i32>,
     diagnoses: &'a [Diagnosis],
     delayed: &'a BTreeMap<NodeId, DelayedShutdown>,
@@ -196,6 +196,7 @@ impl<'a> ShutdownForecast<'a> {
             .filter(|broker| broker.id != sender)
             .filter(|broker| {
                 is_sick(broker.id)
+                    || rules.held_brokers.contains(broker.id.0)
                     || !broker.is_active()
                     || !sessions.has_recent_heartbeat(view, broker)
             })
@@ -328,9 +329,12 @@ impl<'a> ShutdownForecast<'a> {
         };
         let effect = stop.effect(found)?;
 
-        // A running broker whose replica is in a failed directory will not bring that replica back.
+        // A running broker whose replica is in a failed directory will not bring that replica back,
+        // and only its operator can end the hold of a broker.
         let can_return = |other: &i32| {
-            self.unavailable_brokers.contains(other) || image.has_online_replica(partition, *other)
+            let may_have_replica = self.unavailable_brokers.contains(other)
+                || image.has_online_replica(partition, *other);
+            may_have_replica && !self.rules.held_brokers.contains(*other)
         };
         let awaited_brokers =
             Vec::from_iter(effect.out_of_sync_replicas?.into_iter().filter(can_return));

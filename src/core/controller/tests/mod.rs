@@ -45,6 +45,7 @@ pub(crate) struct World {
     pub(super) now_ms: u64,
     pub(super) kraft_version: i16,
     pub(super) voters: Vec<NodeId>,
+    pub(super) held_nodes: Vec<NodeId>,
     /// The committed image, if it differs from `image`.
     pub(super) committed: Option<Image>,
     offset: i64,
@@ -71,6 +72,7 @@ impl World {
             now_ms: 0,
             kraft_version: 1,
             voters: Vec::new(),
+            held_nodes: Vec::new(),
             committed: None,
             offset: 0,
         }
@@ -316,6 +318,7 @@ impl World {
             next_offset: Offset(self.offset),
             kraft_version: self.kraft_version,
             voters: &self.voters,
+            held_nodes: &self.held_nodes,
         };
         rule(&view, &mut self.soft)
     }

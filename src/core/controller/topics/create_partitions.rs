@@ -183,7 +183,7 @@ fn add_partitions(
             let assignments = (current_count..).zip(assignments);
             let partitions = assignments.map(|(index, assignment)| {
                 new_partitions::assign(
-                    view.image,
+                    view,
                     index,
                     &assignment.broker_ids,
                     Some(replication_factor),

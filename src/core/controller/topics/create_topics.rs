@@ -364,7 +364,7 @@ fn manual_partitions(
             return Err(AssignmentError::DuplicatePartition { partition: index });
         }
         let brokers = &assignment.broker_ids;
-        let partition = new_partitions::assign(view.image, index, brokers, expected_replica_count)?;
+        let partition = new_partitions::assign(view, index, brokers, expected_replica_count)?;
         expected_replica_count = Some(brokers.len());
         partitions.insert(index, partition);
     }

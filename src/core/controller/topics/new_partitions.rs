@@ -6,9 +6,9 @@ use super::growth::TopicGrowth;
 use super::placement::{self, PlacementError, UsableBroker};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::rules::ElectionRules;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::safeguards::{HeldBrokers, SafeguardPolicy};
 use crate::controller::{SoftState, View};
-use crate::image::{Image, TopicRef};
+use crate::image::{Broker, Image, TopicRef};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId, Uuid};
 
@@ -61,9 +61,15 @@ pub(in crate::controller) struct NewPartition {
 impl NewPartition {
     /// Creates a partition whose ISR consists of its replicas on active brokers. Returns `None` if
     /// no replica is on an active broker, because the partition would have no leader.
-    fn new(image: &Image, replicas: Vec<i32>) -> Option<Self> {
+    fn new(view: &View<'_>, replicas: Vec<i32>) -> Option<Self> {
         let mut isr = replicas.clone();
-        isr.retain(|id| image.is_active(*id));
+        isr.retain(|id| view.image.is_active(*id));
+
+        // A held broker does not learn of the partition. Without others, it leads after its hold.
+        let is_served = |id: &i32| !HeldBrokers::of(view).contains(*id);
+        if isr.iter().any(is_served) {
+            isr.retain(is_served);
+        }
         (!isr.is_empty()).then_some(Self { replicas, isr })
     }
 
@@ -116,6 +122,12 @@ pub(in crate::controller) fn place(
 ) -> Result<Option<Vec<NewPartition>>, PlacementError> {
     let image = view.image;
     let stopping_broker_ids = Vec::from_iter(soft.brokers.brokers_in_shutdown());
+
+    // Like a fenced broker, a held one gets only the replicas that no other can take.
+    let is_held = |broker: &Broker| HeldBrokers::of(view).contains(broker.id.0);
+    let mut registered = image.brokers().values();
+    let has_served_broker = registered.any(|broker| broker.is_active() && !is_held(broker));
+
     let mut usable_brokers = Vec::with_capacity(image.brokers().len());
     let candidates = image
         .brokers()
@@ -127,7 +139,7 @@ pub(in crate::controller) fn place(
         .map(|broker| UsableBroker {
             id: broker.id.0,
             rack: broker.rack.as_deref(),
-            fenced: broker.fenced,
+            fenced: broker.fenced || (has_served_broker && is_held(broker)),
         });
     usable_brokers.extend(candidates);
 
@@ -148,7 +160,7 @@ pub(in crate::controller) fn place(
 
     Ok(replica_lists
         .into_iter()
-        .map(|replicas| NewPartition::new(image, replicas))
+        .map(|replicas| NewPartition::new(view, replicas))
         .collect())
 }
 
@@ -162,6 +174,7 @@ fn growth_of_topic<'a>(
         rules.image.is_active(*id)
             && !rules.demoted_brokers.contains(*id)
             && !rules.sick_brokers.contains(*id)
+            && !rules.held_brokers.contains(*id)
     };
     // During a reassignment, a partition lists its target replicas first, and then the replicas to
     // be removed. Only the target replicas count as load.
@@ -191,14 +204,14 @@ fn growth_of_topic<'a>(
 /// Creates a partition from a manual assignment. `expected_replica_count` is the replica count of
 /// the topic's previous partitions, if there are any.
 pub(super) fn assign(
-    image: &Image,
+    view: &View<'_>,
     index: i32,
     brokers: &[BrokerId],
     expected_replica_count: Option<usize>,
 ) -> Result<NewPartition, AssignmentError> {
     let replicas: Vec<i32> = brokers.iter().map(|id| id.0).collect();
-    check_assignment(image, &replicas, expected_replica_count)?;
-    NewPartition::new(image, replicas).ok_or(AssignmentError::NoActiveBroker { partition: index })
+    check_assignment(view.image, &replicas, expected_replica_count)?;
+    NewPartition::new(view, replicas).ok_or(AssignmentError::NoActiveBroker { partition: index })
 }
 
 /// Checks a partition's manual assignment. `expected_replica_count` is the replica count of the

@@ -139,7 +139,12 @@ impl Bench {
         let LeaderStage::Active { soft, .. } = &self.node.leader_stage else {
             panic!("not the leader");
         };
-        soft.brokers.lowest_active_offset(&self.published.image)
+        let node = &self.node;
+        let (next_offset, now) = (node.next_offset(), Now::default());
+        let view = node
+            .metadata
+            .view(&node.settings, &node.raft, next_offset, now, &[]);
+        soft.brokers.lowest_active_offset(&view)
     }
 
     fn assert_too_long(&self, refused: Ticket) {

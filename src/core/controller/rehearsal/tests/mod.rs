@@ -203,6 +203,31 @@ fn removed_replica_that_java_keeps_eligible_is_known() {
 }
 
 #[test]
+fn elr_that_java_derives_from_partition_0_is_known() {
+    for (first_replicas, expected) in [(&[1][..], [0, 1, 0]), (&[1, 2, 3], [0, 0, 1])] {
+        let mut world = world(vec![
+            partition(first_replicas, &[1], 1),
+            partition(&[1, 2, 3], &[1, 2], 1),
+        ]);
+        world.config(crate::keys::TOPIC, "t", crate::keys::MIN_ISR, "2");
+        assert_eq!(rehearse(&world, &[&[isr(1, &[1])]]), expected);
+    }
+}
+
+#[test]
+fn last_leader_that_java_forgets_is_known() {
+    let world = world(vec![partition(&[1, 2], &[1], -1)]);
+    let into_elr = change(0, |change| {
+        change.isr = Some(Vec::new());
+        change.eligible_leader_replicas = Some(vec![1]);
+    });
+    assert_eq!(
+        rehearse(&world, &[&[into_elr, fence(&world, 1, 1)]]),
+        [1, 1, 0]
+    );
+}
+
+#[test]
 fn refused_key_does_not_spoil_the_next_batch() {
     let set = |key: &str| {
         let record = ConfigRecord {

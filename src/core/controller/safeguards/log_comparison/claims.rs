@@ -25,7 +25,7 @@
 //!
 //! An election that ends early uses the answers that it has: it elects the best replica with a
 //! proof, or else Kafka's choice. An election on hold is never ended here, because Kafka's choice
-//! may then be an empty disk.
+//! may then be an empty disk. Nor is one that waits for a held broker, which could not lead.
 
 use std::collections::BTreeSet;
 

@@ -10,9 +10,9 @@ use crate::controller::partitions::election::{Election, ElectionBasis};
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::partition_change::PartitionChangeBuilder;
 use crate::controller::partitions::rules::ElectionRules;
-use crate::controller::safeguards::SafeguardPolicy;
 use crate::controller::safeguards::broker_access::BrokerLogQueries;
 use crate::controller::safeguards::replaced_disks::PendingDirectoryAssignments;
+use crate::controller::safeguards::{HeldBrokers, SafeguardPolicy};
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
 use crate::types::{Instant, NodeId, Uuid};
@@ -69,6 +69,11 @@ impl<'a> LogComparator<'a> {
         (!is_online).then_some(directory)
     }
 
+    /// Whether broker `id` gets no metadata, so that it must not be elected.
+    pub(super) fn is_held(&self, id: i32) -> bool {
+        self.rules.held_brokers.contains(id)
+    }
+
     /// Whether a deferred election keeps broker `old` as its default winner, when Kafka would now
     /// elect `new`. It does while `old` can lead. A replica that is offline for a replaced disk
     /// yields only to an online replica.
@@ -78,6 +83,11 @@ impl<'a> LogComparator<'a> {
         old: i32,
         new: i32,
     ) -> bool {
+        // Another member of the ISR or the ELR may have returned, and replaces a held broker.
+        if self.is_held(old) {
+            return false;
+        }
+
         let is_on_hold = |id| self.refused_new_directory(found, id).is_some();
         self.rules.image.may_lead(found.state, old)
             || (self.rules.image.is_active(old) && is_on_hold(old) && is_on_hold(new))
@@ -96,7 +106,11 @@ impl<'a> LogComparator<'a> {
         let is_forbidden_unclean = election.choice.basis == ElectionBasis::FirstAvailable
             && !election.is_requested
             && !self.election_configs.allows_unclean(found.topic);
-        if is_forbidden_unclean || partition.leader_epoch() != election.leader_epoch {
+        let is_repetition_due = election.repeats_at.is_some_and(|at| at <= now);
+        if is_forbidden_unclean
+            || is_repetition_due
+            || partition.leader_epoch() != election.leader_epoch
+        {
             return DeferredElectionValidity::MustStartOver;
         }
 
@@ -180,7 +194,13 @@ impl<'a> LogComparator<'a> {
             .position(|replica| replica.broker == election.choice.broker)?;
         let choice = rivals.remove(choice_index);
         rivals.sort_by_key(|replica| self.rules.rank(replica.broker));
+        for rival in rivals.iter_mut().filter(|rival| self.is_held(rival.broker)) {
+            rival.can_lead = false;
+            rival.is_awaited = false;
+        }
+
         Some(ElectionCandidates {
+            is_choice_held: self.is_held(choice.broker),
             choice,
             rivals,
             is_denied,
@@ -191,10 +211,19 @@ impl<'a> LogComparator<'a> {
         election: &WaitingElection,
         candidates: &ElectionCandidates<'_>,
     ) -> ComparisonVerdict {
-        if election.is_on_hold() {
+        let verdict = if election.is_on_hold() {
             candidates.verdict_with_replaced_disk()
         } else {
             candidates.verdict(election.choice.basis)
+        };
+
+        match verdict {
+            ComparisonVerdict::ElectKafkaChoice | ComparisonVerdict::StartOver
+                if candidates.is_choice_held =>
+            {
+                ComparisonVerdict::Repeat
+            }
+            verdict => verdict,
         }
     }
 
@@ -208,7 +237,13 @@ impl<'a> LogComparator<'a> {
     ) -> Option<VersionedRecord> {
         let is_leader = |id| id == leader;
         let min_isr = self.election_configs.of_topic(found.topic).min_isr;
-        let mut change = PartitionChangeBuilder::new(self.rules, found, min_isr)
+
+        // The comparison has already judged the claim of a held broker.
+        let rules = ElectionRules {
+            held_brokers: HeldBrokers::default(),
+            ..self.rules
+        };
+        let mut change = PartitionChangeBuilder::new(rules, found, min_isr)
             .may_lead(&is_leader)
             .election(Election::Unclean);
         if let Some(directory) = self.refused_new_directory(found, leader) {

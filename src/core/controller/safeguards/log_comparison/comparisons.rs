@@ -14,7 +14,7 @@ use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::{Record, VersionedRecord};
-use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};
+use crate::types::log_end::{ANY_LEADER_EPOCH, LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerNote, Instant, NodeId, Note, NoteKind};
 
 /// The shortest interval between two periodic checks of all elections that wait for a log
@@ -306,6 +306,7 @@ impl LogComparisons {
                     base_wait_ms: comparator.base_wait_ms,
                     is_requested: false,
                     denied_at: None,
+                    repeats_at: None,
                     answers: previous
                         .map(|previous| previous.answers)
                         .unwrap_or_default(),
@@ -355,7 +356,9 @@ impl LogComparisons {
             let Some(election) = self.waiting.get_mut(&key) else {
                 continue;
             };
-            if election.leader_epoch != partition.leader_epoch {
+            let is_of_this_election =
+                [election.leader_epoch, ANY_LEADER_EPOCH].contains(&partition.leader_epoch);
+            if !is_of_this_election || election.repeats_at.is_some() {
                 continue;
             }
 
@@ -450,6 +453,7 @@ impl LogComparisons {
         };
 
         let candidates = match comparator.revalidate_and_update_deadline(found, election) {
+            DeferredElectionValidity::Valid if election.repeats_at.is_some() => return,
             DeferredElectionValidity::Valid => {
                 comparator.candidates(&self.history, &self.access, found, election)
             }
@@ -459,7 +463,9 @@ impl LogComparisons {
             .map(|candidates| (LogComparator::verdict(election, &candidates), candidates));
 
         match evaluated {
-            Some((ComparisonVerdict::Wait(missing_answers), _)) => {
+            Some((ComparisonVerdict::Wait(missing_answers), candidates)) => {
+                // `kraftd status` explains the wait for a held broker by that hold.
+                let is_reported = !candidates.is_choice_held;
                 for missing in missing_answers {
                     let id = NodeId(missing.broker);
                     if missing.can_answer
@@ -467,7 +473,7 @@ impl LogComparisons {
                     {
                         self.access.add_to_next_query(broker, key, missing.question);
                     }
-                    if !election.is_on_hold() {
+                    if is_reported && !election.is_on_hold() {
                         self.awaited_by.insert(id, key);
                     }
                 }
@@ -475,10 +481,13 @@ impl LogComparisons {
                 if election.deadline > view.now.instant {
                     self.next_sweep_at = self.next_sweep_at.min(election.deadline);
                 }
-                self.example_partitions
-                    .insert(ElectionStatusGroup::containing(election), key);
+                if is_reported {
+                    self.example_partitions
+                        .insert(ElectionStatusGroup::containing(election), key);
+                }
                 return;
             }
+            Some((ComparisonVerdict::Repeat, _)) => return election.pause(view.now.instant),
             _ if writer == ElectionRecordWriter::PendingRequest => return,
             Some((ComparisonVerdict::StartOver, _)) | None => {
                 draft.add_election(comparator.restarted_election(found));
@@ -493,7 +502,7 @@ impl LogComparisons {
     }
 
     /// The replica whose claim must outlast the wait, if the election of `found` waits for a log
-    /// comparison and is not on hold. Usually Kafka would have elected that replica by now.
+    /// comparison, and neither for a replaced disk nor for a held broker. Usually Kafka would have elected that replica by now.
     pub(super) fn deferred_choice(
         &self,
         comparator: &LogComparator<'_>,
@@ -506,7 +515,9 @@ impl LogComparisons {
             && election.leader_epoch == partition.leader_epoch()
         {
             let choice = election.choice;
-            if !view.image.has_online_replica(partition, choice.broker) {
+            if !view.image.has_online_replica(partition, choice.broker)
+                || comparator.is_held(choice.broker)
+            {
                 return None;
             }
             if comparator.claim_of(found, choice.broker).is_some() {
@@ -519,7 +530,8 @@ impl LogComparisons {
         // election waits, whose choice has no claim. An unclean election that has not begun does
         // not count: the Java controller too can leave it to its periodic round.
         let choice = comparator.restarted_election(found).leader_choice()?;
-        let is_deferred = self.gate(view)?.defers(found, partition.replicas(), choice);
+        let is_deferred = self.gate(view)?.defers(found, partition.replicas(), choice)
+            && !comparator.is_held(choice.broker);
         (is_deferred && choice.basis != ElectionBasis::FirstAvailable).then_some(choice)
     }
 

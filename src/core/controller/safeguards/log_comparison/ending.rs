@@ -52,9 +52,13 @@ impl<'a> ComparisonEnding<'a> {
         }
     }
 
-    /// Whether the leader is another replica than the one that Kafka would elect.
-    const fn is_rescue(&self) -> bool {
-        self.leader != self.candidates.choice.broker
+    /// Whether the leader has more messages than the replica that Kafka would elect. A leader with
+    /// the same messages has only replaced a held broker.
+    fn is_rescue(&self) -> bool {
+        let end_of = |replica: &CandidateReplica<'_>| replica.log.map(|log| log.end);
+        let choice = &self.candidates.choice;
+        let mut rivals = self.candidates.rivals.iter();
+        rivals.any(|rival| rival.broker == self.leader && end_of(rival) > end_of(choice))
     }
 
     /// Adds the record of the comparison and that of the election to `draft`, and counts them.
@@ -126,10 +130,10 @@ fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
     if let Some(doubt) = comparison.doubt().filter(|doubt| *doubt != Doubt::Down) {
         let name = found.topic.name();
         let index = found.index;
-        let role = if ending.is_rescue() {
-            "broker"
-        } else {
+        let role = if leader == candidates.choice.broker {
             "Kafka's default candidate"
+        } else {
+            "broker"
         };
         tracing::warn!(
             "Electing {role} {leader} for {name}-{index}, although {}: {candidates}",

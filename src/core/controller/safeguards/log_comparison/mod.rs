@@ -18,6 +18,9 @@
 //! has no deadline. It takes place if the comparison shows the new disk to be a complete copy, or
 //! after the hold has ended.
 //!
+//! If Kafka's choice is a *held broker* (see `held_brokers`), it never leads, and a rival with an
+//! equal log suffices. Without such a rival, the comparison repeats after a pause.
+//!
 //! No record marks a waiting election, so a new active controller starts each wait anew. `claims`
 //! ends a wait before a change that would keep a successor from doing so.
 //!

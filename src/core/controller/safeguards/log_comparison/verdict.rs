@@ -3,7 +3,7 @@
 use crate::controller::partitions::election::ElectionBasis;
 use crate::types::holes::{compare_sizes, find_veto};
 use crate::types::log_end::{LogEnd, Question};
-use crate::types::proof::{Open, is_more_complete, require_details};
+use crate::types::proof::{Open, is_as_complete, is_more_complete, require_details};
 
 /// A replica on a registered broker, with what a deferred election knows of its log.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +54,9 @@ pub(super) enum ComparisonVerdict {
     /// The replica that Kafka would elect can no longer lead, and no other has a provably better
     /// log, so the election starts over.
     StartOver,
+    /// The replica that Kafka would elect is on a held broker, and no other provably has all its
+    /// messages. So the partition stays offline, and the comparison is repeated later.
+    Repeat,
 }
 
 /// A replica whose log is provably better than that of the replica that Kafka would elect.
@@ -71,6 +74,8 @@ pub(super) struct ElectionCandidates<'a> {
     pub rivals: Vec<CandidateReplica<'a>>,
     /// Whether a broker has denied us a permission on the topic.
     pub is_denied: bool,
+    /// Whether the broker of `choice` is held. It cannot lead, so an equal log may replace it.
+    pub is_choice_held: bool,
 }
 
 impl ReplicaWithBetterLog<'_> {
@@ -197,7 +202,12 @@ impl<'a> ElectionCandidates<'a> {
                 [rival, choice].map(|replica| replica.log.is_none().then_some((replica, None)));
             return waiting_for(first_answers);
         };
-        match has_proof(rival_log, choice_log, claim) {
+        let proof = if self.is_choice_held {
+            is_as_complete(rival_log, choice_log)
+        } else {
+            has_proof(rival_log, choice_log, claim)
+        };
+        match proof {
             Ok(true) => {}
             Ok(false) => return waiting_for([None, None]),
             Err(open) => return waiting_for(answers_to(open)),

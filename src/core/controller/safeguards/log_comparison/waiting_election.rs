@@ -5,6 +5,9 @@ use crate::image::{Broker, FoundPartition};
 use crate::types::log_end::LogEnd;
 use crate::types::{BrokerEpoch, Instant, NodeId};
 
+/// The pause between two comparisons with a held broker.
+const REPETITION_PAUSE_MS: u64 = 5_000;
+
 /// What one broker has answered about its log of the partition, and in which broker epoch.
 #[derive(Debug)]
 pub(super) struct ReplicaAnswer {
@@ -31,9 +34,19 @@ pub(super) struct WaitingElection {
     /// When a broker last denied us a permission on the topic. All brokers have the same ACLs.
     pub denied_at: Option<Instant>,
     pub answers: Vec<ReplicaAnswer>,
+    /// Set once the comparison with a held broker has found no leader: when it starts again.
+    pub repeats_at: Option<Instant>,
 }
 
 impl WaitingElection {
+    /// Ends a comparison with a held broker that has found no leader. Its answers must not count
+    /// for the next one: by its own metadata, that broker may still lead, and accept messages.
+    pub(super) fn pause(&mut self, now: Instant) {
+        self.repeats_at = Some(now.plus_ms(REPETITION_PAUSE_MS));
+        self.answers.clear();
+        self.is_requested = false;
+    }
+
     /// Whether the replica that Kafka would elect is offline on a replaced disk, so that the
     /// election has no deadline.
     pub(super) fn is_on_hold(&self) -> bool {

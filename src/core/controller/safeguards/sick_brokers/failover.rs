@@ -14,7 +14,7 @@ use super::quarantine::{Quarantine, ReleaseDecision};
 use super::verdict::FollowerStallPattern;
 use crate::controller::configs::own;
 use crate::controller::safeguards::broker_access::BrokerLogQueries;
-use crate::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
+use crate::controller::safeguards::{HeldBrokers, SafeguardPolicy, SickBrokerAction};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::keys::{BROKER_CLIENT_LISTENER, SICK_BROKERS};
@@ -355,6 +355,9 @@ impl SickBrokerSafeguard {
         if action == SickBrokerAction::Off {
             diagnoses.clear();
         }
+
+        // A held broker applies no metadata and misses new leaders, although nothing ails it.
+        diagnoses.retain(|diagnosis| !HeldBrokers::of(view).contains(diagnosis.broker.0));
 
         // `FollowerStallPattern` diagnoses only active brokers, so add the hung brokers that we
         // keep fenced.

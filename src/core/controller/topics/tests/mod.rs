@@ -105,6 +105,25 @@ fn only_active_replicas_start_in_sync() {
 }
 
 #[test]
+fn held_broker_starts_in_sync_only_without_another_active_replica() {
+    let mut world = World::with_brokers(&[1, 2]);
+    let mut first_isrs = |held: &[i32]| {
+        world.held_nodes = held.iter().copied().map(NodeId).collect();
+        let topics = vec![
+            assigned("t", &[1, 2]),
+            assigned("u", &[1]),
+            topic("v", 2, 1),
+        ];
+        let decision = world.decide(7, create(topics)).unwrap();
+        let partitions = partitions(&decision).into_iter();
+        Vec::from_iter(partitions.map(|(_, partition)| partition.isr.clone()))
+    };
+    assert_eq!(first_isrs(&[1]), [[2], [1], [2], [2]]);
+    assert_eq!(first_isrs(&[1, 2])[0], [1, 2]);
+    assert_eq!(first_isrs(&[1, 2]).len(), 4);
+}
+
+#[test]
 fn broker_in_shutdown_gets_no_replicas() {
     let mut world = World::with_brokers(&[1, 2]);
     let two = || create(vec![topic("t", 1, 2)]);

@@ -3,6 +3,8 @@
 mod checks;
 mod claims;
 mod deadlines;
+mod elr_bugs;
+mod held_brokers;
 mod late_hosts;
 mod steps;
 

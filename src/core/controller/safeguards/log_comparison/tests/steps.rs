@@ -211,10 +211,12 @@ fn verdict(
         choice,
         rivals,
         is_denied: false,
+        is_choice_held: false,
     }) {
         ComparisonVerdict::ElectKafkaChoice => Verdict::Elect(1),
         ComparisonVerdict::ElectBetterReplica { broker } => Verdict::Elect(broker),
         ComparisonVerdict::StartOver => Verdict::StartOver,
+        ComparisonVerdict::Repeat => unreachable!("no broker is held"),
         ComparisonVerdict::Wait(missing) => {
             let mut ids = Vec::from_iter(missing.iter().map(|answer| answer.broker));
             ids.sort_unstable();
