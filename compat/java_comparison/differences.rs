@@ -90,16 +90,12 @@ fn elr_is_enabled_while_a_partition_is_offline() {
         SetElr(0), Start(ALL), Create("a", ALL, &[]), Write, Write,
         Stop(C), Stop(B), Crash(A), Start(&[B, C]), Fenced(A), SetElr(1),
     ];
-    play(1, NEWEST, &[&outage[..], &[
-        CutTail(A, "a", 50), Start(&[A]),
-        Expect("a", [Offline, Kept]),
-    ]].concat());
-    play(1, NEWEST, &[&outage[..], &[
-        EmptyDisk(A), Start(&[A]),
-        Expect("a", [Offline, Offline]),
-        Stop(A), ElectUnclean,
-        Expect("a", [Kept, Kept]),
-    ]].concat());
+    let lost_tail = [CutTail(A, "a", 50), Start(&[A]), Expect("a", [Offline, Kept])];
+    let new_disk = [EmptyDisk(A), Start(&[A]), Expect("a", [Offline, Offline])];
+    let repair = [Stop(A), ElectUnclean, Expect("a", [Kept, Kept])];
+    for return_of_a in [lost_tail, new_disk] {
+        play(1, NEWEST, &[&outage[..], &return_of_a, &repair].concat());
+    }
 }
 
 /// The Java controller elects the last known leader that kraftd has recorded.
