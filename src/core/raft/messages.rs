@@ -104,6 +104,17 @@ impl Request {
             pre_vote: true,
         })
     }
+
+    /// The query for a Java controller, which reports no status, and in Kafka 3.9 does not even
+    /// accept the status query. No node leads epoch 0, so each controller rejects this fetch. The
+    /// rejection has its epoch, its leader and its log start offset.
+    pub fn fetch_in_epoch_0(cluster_id: Option<String>) -> Self {
+        Self::Fetch(FetchRequest {
+            // As in the probe for the leader's log end, this offset claims no log of the sender.
+            fetch_offset: i64::MAX,
+            ..FetchRequest::without_replica(cluster_id, Epoch(0))
+        })
+    }
 }
 
 impl From<Request> for PeerRequest {
@@ -167,6 +178,24 @@ pub struct FetchRequest {
 }
 
 impl FetchRequest {
+    /// A fetch that names no replica and does not wait, so it changes nothing on its receiver.
+    pub const fn without_replica(cluster_id: Option<String>, epoch: Epoch) -> Self {
+        Self {
+            cluster_id,
+            replica: ReplicaKey {
+                id: NodeId::NONE,
+                directory: UNKNOWN_DIRECTORY,
+            },
+            current_leader_epoch: epoch.0,
+            fetch_offset: 0,
+            last_fetched_epoch: 0,
+            high_watermark: -1,
+            max_wait_ms: 0,
+            max_bytes: 1,
+            declines_leadership: false,
+        }
+    }
+
     /// The high watermark that the replica knows; `None` if its version of Fetch lacks the field.
     pub(super) fn reported_high_watermark(&self) -> Option<i64> {
         (self.high_watermark != i64::MAX).then_some(self.high_watermark)
@@ -604,6 +633,15 @@ impl LeaderHint {
 }
 
 impl FetchResponse {
+    /// Whether this response to [`Request::fetch_in_epoch_0`] has the epoch and the log start
+    /// offset of a controller. With any other error, those fields may be only defaults.
+    pub const fn describes_controller(&self) -> bool {
+        matches!(
+            self.error,
+            RaftError::Partition(ErrorCode::FencedLeaderEpoch | ErrorCode::NotLeaderOrFollower)
+        )
+    }
+
     /// A response without records and high watermark.
     pub fn empty(error: RaftError, hint: LeaderHint, log_start: Offset) -> Self {
         Self {

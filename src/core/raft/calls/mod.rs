@@ -49,6 +49,8 @@ pub(super) enum Probe {
     LeaderLogEnd,
     /// Asks whether a voter's log is empty, with a pre-vote that only such a voter grants.
     EmptyLog,
+    /// Asks a voter without the pre-vote whether it is still in epoch 0, with a fetch.
+    FirstEpoch,
     /// Asks the leader which offset this node has acknowledged, with DescribeQuorum.
     AcknowledgedEnd,
     /// Asks a voter whether it knows of conflicting metadata logs.

@@ -9,6 +9,9 @@
 //! * While the node has no topics, it has nothing to lose. So it asks its bootstrap servers before
 //!   its first election, and stops its process at any sign of another quorum.
 //!
+//! A bootstrap server that is down or refuses the query does not prevent the election, because a
+//! new cluster lists its future voters there. If it has a quorum, its requests reveal that later.
+//!
 //! A quorum that `kraftd recover` has created is exempt: its epoch has jumped beyond the epochs of
 //! the old voters, and they must learn of it.
 //!
@@ -18,7 +21,7 @@
 
 use crate::raft::calls::{CallKind, Calls, Probe};
 use crate::raft::loss::Loss;
-use crate::raft::messages::{LocalStatus, RaftError, Request, Response, VoteResponse};
+use crate::raft::messages::{CallFault, LocalStatus, RaftError, Request, Response};
 use crate::raft::output::{Output, Peer, PeerName};
 use crate::raft::protocol_state::ProtocolState;
 use crate::raft::step::Step;
@@ -31,6 +34,8 @@ pub(super) struct QuorumDiscovery {
     is_unused_sole_voter: bool,
     /// The bootstrap servers that have not responded yet.
     pending_servers: Vec<Peer>,
+    /// The bootstrap servers that lack the pre-vote (Kafka 3.9), and so are asked with a fetch.
+    without_pre_vote: Vec<PeerName>,
     /// The search ends at this time at the latest; `None` unless it is running.
     deadline: Option<Instant>,
 }
@@ -52,7 +57,7 @@ impl QuorumDiscovery {
         Self {
             is_unused_sole_voter: true,
             pending_servers: state.config.bootstrap_peers(),
-            deadline: None,
+            ..Self::default()
         }
     }
 
@@ -99,22 +104,32 @@ impl QuorumDiscovery {
             return true;
         }
 
-        // Kafka 3.9 cannot answer the query, which is a pre-vote. Only its own requests reveal its
-        // quorum.
         for server in &self.pending_servers {
             if calls.can_send_to(server.name, now) {
                 let kind = CallKind::Probe(Probe::OtherQuorum);
                 let cluster_id = state.config.request_cluster_id();
-                let query = Request::status_query_in_epoch_0(cluster_id, None).into();
+                let query = if self.without_pre_vote.contains(&server.name) {
+                    Request::fetch_in_epoch_0(cluster_id)
+                } else {
+                    Request::status_query_in_epoch_0(cluster_id, None)
+                };
                 let peer = server.clone();
-                calls.send(peer, kind, query, state.config, state.voters, step);
+                calls.send(peer, kind, query.into(), state.config, state.voters, step);
             }
         }
         false
     }
 
-    /// The query to a bootstrap server has got a response, or has failed.
-    pub(super) fn on_query_ended(&mut self, server: PeerName) {
+    /// The query to a bootstrap server has got no response.
+    pub(super) fn on_query_failed(&mut self, server: PeerName, fault: CallFault) {
+        if fault == CallFault::Unsupported && !self.without_pre_vote.contains(&server) {
+            self.without_pre_vote.push(server);
+        } else {
+            self.stop_waiting_for(server);
+        }
+    }
+
+    fn stop_waiting_for(&mut self, server: PeerName) {
         self.pending_servers
             .retain(|pending| pending.name != server);
     }
@@ -125,16 +140,22 @@ impl QuorumDiscovery {
         state: ProtocolState<'_>,
         loss: Option<Loss>,
         server: PeerName,
-        response: &VoteResponse,
+        response: &Response,
         step: &mut Step,
     ) {
-        self.on_query_ended(server);
+        self.stop_waiting_for(server);
+
+        let (hint, status) = match response {
+            // A top-level error comes from another cluster, or refuses the request.
+            Response::Vote(vote) if !matches!(vote.error, RaftError::Top(_)) => {
+                (&vote.hint, vote.local_status.as_deref())
+            }
+            Response::Fetch(fetch) if fetch.describes_controller() => (&fetch.hint, None),
+            _ => return,
+        };
 
         let local_key = state.config.node;
-        let other_leader = response
-            .hint
-            .leader
-            .filter(|leader| *leader != local_key.id);
+        let other_leader = hint.leader.filter(|leader| *leader != local_key.id);
         let has_local_voter =
             |status: &LocalStatus| status.voters.iter().any(|voter| voter.key == local_key);
         let is_voter_with_records = |status: &LocalStatus| {
@@ -142,9 +163,7 @@ impl QuorumDiscovery {
             status.log_end > 0 && voters.any(|voter| voter.key.names(status.key))
         };
 
-        let other_member = match response.local_status.as_deref() {
-            // The server belongs to another cluster, or refuses the request.
-            _ if matches!(response.error, RaftError::Top(_)) => None,
+        let other_member = match status {
             // The server belongs to this node's own quorum.
             Some(status) if has_local_voter(status) => None,
             Some(status) if is_voter_with_records(status) => Some(status.key.id),
@@ -152,9 +171,9 @@ impl QuorumDiscovery {
         };
 
         if let Some(member) = other_member
-            && is_unrelated_quorum(state, loss, response.hint.epoch)
+            && is_unrelated_quorum(state, loss, hint.epoch)
         {
-            let led_epoch = other_leader.map(|_| response.hint.epoch);
+            let led_epoch = other_leader.map(|_| hint.epoch);
             self.stop_if_without_topics(state, member, led_epoch, step);
         }
     }

@@ -21,6 +21,10 @@
 //! No extension can grant a vote, acknowledge a record or commit one. They only veto, delay or
 //! start standard steps. Each module says why its addition is safe.
 //!
+//! No extension takes a timeout, a refusal or an unsupported request for the response that it hopes
+//! for. It asks a Java controller in another way, or it waits. Where the quorum must work while a
+//! node is down, the module says what it assumes of that node.
+//!
 //! There are three layers:
 //!
 //! 1. Each extension is a type with private state. It reads a [`ProtocolState`], may send requests

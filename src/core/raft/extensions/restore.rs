@@ -8,7 +8,8 @@
 //! **What it adds.**
 //!
 //! 1. A voter whose log is only the snapshot of a restore is halted, and its refusals raise no
-//!    epoch. It asks the other voters for the state of their logs.
+//!    epoch. It asks the other voters for the state of their logs. A Java controller reports no
+//!    status, so it is asked with a fetch, whose response shows where its log starts.
 //! 2. It takes part once a majority, itself included, has the same restore or a later one.
 //! 3. It stops its process once no such majority is possible.
 //!
@@ -16,12 +17,15 @@
 //! earlier restore has a majority with earlier logs, so the majority of step 2 cannot exist beside
 //! it. A deliberate restore gives its directories to a majority, and so passes. An empty voter may
 //! have lost an earlier restore, so it counts only if all voters have responded, and none has one.
+//! A voter that does not show its log counts neither for this node nor against it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::raft::boot::Boot;
 use crate::raft::calls::{CallKind, Calls, Probe};
-use crate::raft::messages::{CallFault, PeerResponse, RaftError, Request, Response, VoteResponse};
+use crate::raft::messages::{
+    CallFault, FetchResponse, LocalStatus, PeerResponse, RaftError, Request, Response,
+};
 use crate::raft::output::{Output, PeerName};
 use crate::raft::protocol_state::ProtocolState;
 use crate::raft::step::Step;
@@ -39,6 +43,8 @@ const WARNING_INTERVAL_MS: u64 = 5_000;
 pub(super) struct RestoreCheck {
     /// How each other voter's log relates to this node's restore, according to its last response.
     voters: BTreeMap<NodeId, RestoreMatch>,
+    /// The voters that have just responded without a status. Their next query is a fetch.
+    java_voters: BTreeSet<NodeId>,
     /// When this node last warned that it waits; at first, when it began to wait.
     warned_at: Option<Instant>,
 }
@@ -71,14 +77,23 @@ impl RestoreCheck {
         step: &mut Step,
     ) {
         let now = step.now.instant;
-        for (_, peer) in state.voters.peers(state.config) {
-            if calls.can_send_to(peer.name, now) && !state.is_stopping {
-                let kind = CallKind::Probe(Probe::Restore);
-                let query =
-                    Request::status_query_in_epoch_0(state.config.request_cluster_id(), None)
-                        .into();
-                calls.send(peer, kind, query, state.config, state.voters, step);
+        for (voter, peer) in state.voters.peers(state.config) {
+            if !calls.can_send_to(peer.name, now) || state.is_stopping {
+                continue;
             }
+
+            // After the fetch comes a status query again, because kraftd may have replaced the Java
+            // controller, and refuses fetches during its own check.
+            let cluster_id = state.config.request_cluster_id();
+            let is_java_voter = self.java_voters.remove(&voter.key.id);
+            let query = if is_java_voter {
+                Request::fetch_in_epoch_0(cluster_id)
+            } else {
+                Request::status_query_in_epoch_0(cluster_id, None)
+            };
+
+            let kind = CallKind::Probe(Probe::Restore);
+            calls.send(peer, kind, query.into(), state.config, state.voters, step);
         }
         self.warn_if_due(state, now);
     }
@@ -119,10 +134,18 @@ impl RestoreCheck {
 
         let result = match outcome {
             Ok(PeerResponse::Response(Response::Vote(response))) => {
-                compare_with_local_restore(state, voter, response)
+                let status = response.local_status.as_deref();
+                if status.is_none() && !matches!(response.error, RaftError::Top(_)) {
+                    self.java_voters.insert(voter);
+                }
+                status.and_then(|status| compare_status(state, voter, status))
             }
-            // Kafka 3.9 has no pre-vote, and so cannot be asked.
-            Err(CallFault::Unsupported) => Some(RestoreMatch::SameOrLater),
+            // The status query is a pre-vote, which Kafka 3.9 lacks.
+            Err(CallFault::Unsupported) => {
+                self.java_voters.insert(voter);
+                None
+            }
+            Ok(PeerResponse::Fetch { response, .. }) => compare_fetch_response(state, response),
             _ => None,
         };
         let Some(result) = result else {
@@ -152,41 +175,58 @@ impl RestoreCheck {
     }
 }
 
-/// Compares the log in the response of `voter` with the snapshot of this node. `None` if the
-/// response does not show that log.
-fn compare_with_local_restore(
+/// Compares the log of the kraftd node `voter` with the snapshot of this node. `None` if the status
+/// is that of another node.
+fn compare_status(
     state: ProtocolState<'_>,
     voter: NodeId,
-    response: &VoteResponse,
+    status: &LocalStatus,
 ) -> Option<RestoreMatch> {
-    let local_key = state.config.node;
+    if status.key.id != voter {
+        return None;
+    }
+    if status.log_end == 0 {
+        return Some(RestoreMatch::Empty);
+    }
+
+    // No log of this restore starts below its snapshot, or ends in an earlier epoch.
     let (restore_epoch, restore_offset) = state.log.position();
+    let log_start = status.log_start.map_or(status.log_end, |start| start.0);
+    let is_earlier = log_start < restore_offset.0 || status.last_epoch < restore_epoch;
 
-    let (is_empty, is_incompatible) = match response.local_status.as_deref() {
-        Some(status) if status.key.id == voter => {
-            // No log of this restore starts below its snapshot, or ends in an earlier epoch.
-            let log_start = status.log_start.map_or(status.log_end, |start| start.0);
-            let is_earlier = log_start < restore_offset.0 || status.last_epoch < restore_epoch;
+    let local_key = state.config.node;
+    let mut keys = status.voters.iter().map(|voter| voter.key);
+    let has_replaced_local_voter = keys.any(|key| key.id == local_key.id && !key.names(local_key));
 
-            let mut keys = status.voters.iter().map(|voter| voter.key);
-            let has_replaced_local_voter =
-                keys.any(|key| key.id == local_key.id && !key.names(local_key));
-
-            (status.log_end == 0, is_earlier || has_replaced_local_voter)
-        }
-        // The Java controller reports only its epoch.
-        None if !matches!(response.error, RaftError::Top(_)) => (
-            response.hint.epoch == Epoch(0),
-            response.hint.epoch < restore_epoch,
-        ),
-        _ => return None,
-    };
-
-    Some(if is_empty {
-        RestoreMatch::Empty
-    } else if is_incompatible {
-        RestoreMatch::Incompatible
+    if is_earlier || has_replaced_local_voter {
+        Some(RestoreMatch::Incompatible)
     } else {
-        RestoreMatch::SameOrLater
-    })
+        Some(RestoreMatch::SameOrLater)
+    }
+}
+
+/// Compares the log of a Java controller with the snapshot of this node. `None` if the response
+/// does not show that log.
+fn compare_fetch_response(
+    state: ProtocolState<'_>,
+    response: &FetchResponse,
+) -> Option<RestoreMatch> {
+    if !response.describes_controller() {
+        return None;
+    }
+
+    // Records begin with epoch 1. In a later epoch, an empty log looks like one that starts at 0.
+    let epoch = response.hint.epoch;
+    if epoch == Epoch(0) {
+        return Some(RestoreMatch::Empty);
+    }
+
+    // The epoch alone is not enough. Elections raise it, so that a voter of an earlier restore can
+    // have reached the epoch of this one.
+    let (restore_epoch, restore_offset) = state.log.position();
+    if response.log_start < restore_offset || epoch < restore_epoch {
+        Some(RestoreMatch::Incompatible)
+    } else {
+        Some(RestoreMatch::SameOrLater)
+    }
 }

@@ -146,6 +146,7 @@ mod download;
 mod failover;
 mod follower;
 mod identity;
+mod java_peers;
 mod proven_loss;
 mod recovery;
 mod rounds;

@@ -207,6 +207,16 @@ fn leader_reveals_an_outdated_disk_before_the_first_fetch() {
 }
 
 #[test]
+fn leader_that_fails_to_answer_is_asked_again_for_the_acknowledged_end() {
+    let mut voter = Voter::start(None, Some(2), RecoveryOptions::default());
+    voter.leader_knows(RaftError::Top(ErrorCode::UnknownServerError), -1);
+
+    voter.wait(200);
+    voter.leader_knows(RaftError::None, 11);
+    assert_eq!(voter.state(), (Some(Loss::Copied), 5));
+}
+
+#[test]
 fn recovering_follower_helps_to_replace_a_dead_leader() {
     let mut voter = Voter::lost(Loss::Records(Epoch(5), Offset(20)), Some(2));
     voter.leader_ends_at(30);

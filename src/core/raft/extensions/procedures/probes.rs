@@ -1,7 +1,7 @@
 //! Passes the outcome of each probe to the extension that has sent it.
 //!
-//! The response to a recovery's probe also names an epoch and a leader, which this node adopts as
-//! from any other response.
+//! The response to a recovery's probe in the current epoch also names an epoch and a leader, which
+//! this node adopts as from any other response.
 
 use crate::raft::calls::{Call, Probe};
 use crate::raft::extensions::recovery::LogVerification;
@@ -11,6 +11,7 @@ use crate::raft::messages::{
 };
 use crate::raft::output::PeerName;
 use crate::raft::step::Step;
+use crate::types::ErrorCode;
 
 impl Raft {
     /// A query of the restore check has ended. Its response changes neither epoch nor leader.
@@ -49,7 +50,7 @@ impl Raft {
             (Probe::Status(round), _, Response::Vote(response)) => {
                 self.on_status_response(round, call, response, step);
             }
-            (Probe::OtherQuorum, server, Response::Vote(response)) => {
+            (Probe::OtherQuorum, server, response) => {
                 let (extensions, state, _) = self.lend_extensions();
                 let loss = extensions.recovery.loss();
                 let discovery = &mut extensions.discovery;
@@ -60,6 +61,10 @@ impl Raft {
                 let recovery = &mut self.extensions.recovery;
                 recovery.on_new_cluster_probe_response(voter, &response);
             }
+            (Probe::FirstEpoch, PeerName::Node(voter), Response::Fetch(response)) => {
+                let recovery = &mut self.extensions.recovery;
+                recovery.on_first_epoch_probe_response(voter, &response);
+            }
             (Probe::LeaderLogEnd, _, Response::Fetch(response)) => {
                 let is_from_leader =
                     self.accept_leader_response(call, response.error, &response.hint, step);
@@ -69,8 +74,9 @@ impl Raft {
                 }
             }
             (Probe::AcknowledgedEnd, _, Response::DescribeQuorum(response)) => {
-                // DescribeQuorum needs a permission that controllers may lack.
-                if matches!(response.error, RaftError::Top(_)) {
+                // DescribeQuorum needs a permission that controllers may lack. After any other
+                // error, this node asks again, and acknowledges nothing meanwhile.
+                if response.error == RaftError::Top(ErrorCode::ClusterAuthorizationFailed) {
                     self.verify_log_end(None, step);
                 } else if self.accept_leader_response(call, response.error, &response.hint, step) {
                     self.verify_log_end(Some(&response), step);
@@ -107,15 +113,14 @@ impl Raft {
         fault: CallFault,
         step: &mut Step,
     ) {
-        let now = step.now.instant;
-        let (extensions, state, calls) = self.lend_extensions();
+        let (extensions, _, calls) = self.lend_extensions();
         let recovery = &mut extensions.recovery;
 
         match (probe, peer) {
             (Probe::Status(round), _) => recovery.on_status_query_failed(calls, round, peer, fault),
-            (Probe::OtherQuorum, _) => extensions.discovery.on_query_ended(peer),
+            (Probe::OtherQuorum, _) => extensions.discovery.on_query_failed(peer, fault),
             (Probe::EmptyLog, PeerName::Node(voter)) => {
-                recovery.on_new_cluster_probe_failed(state, calls, voter, fault, now);
+                recovery.on_new_cluster_probe_failed(calls, voter, fault);
             }
             (Probe::AcknowledgedEnd, _) if fault == CallFault::Unsupported => {
                 self.verify_log_end(None, step);

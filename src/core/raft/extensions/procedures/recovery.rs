@@ -90,9 +90,10 @@ impl Raft {
 
     /// An empty directory is no loss in a new cluster, and a complete loss in an existing one.
     fn resolve_empty_directory(&mut self, step: &mut Step) {
-        let recovery = &self.extensions.recovery;
-        let Some(is_new_cluster) = recovery.is_new_cluster(self.state(), step.now.instant) else {
-            return;
+        let now = step.now.instant;
+        let (extensions, state, _) = self.lend_extensions();
+        let Some(is_new_cluster) = extensions.recovery.is_new_cluster(state, now) else {
+            return extensions.recovery.warn_of_undecided_voters(state, now);
         };
         if !is_new_cluster {
             return self.set_loss(Some(Loss::VoteAndRecords), step);

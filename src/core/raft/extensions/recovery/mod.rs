@@ -53,6 +53,7 @@ use crate::raft::output::PeerName;
 use crate::raft::protocol_state::ProtocolState;
 use crate::raft::roles::Role;
 use crate::types::conflict::HistoryConflict;
+use crate::types::format::list;
 use crate::types::{Epoch, Instant, Now, Offset, OffsetAndEpoch};
 
 /// The time between two log lines about the progress of a recovery.
@@ -92,6 +93,8 @@ pub(super) struct LossRecovery {
     next_probes_at: Instant,
     /// When the progress of the recovery was last logged.
     logged_at: Option<Instant>,
+    /// When this empty voter last warned of voters that do not show their logs.
+    warned_of_undecided_at: Option<Instant>,
 }
 
 /// What the leader's memory of this node's acknowledgements has revealed.
@@ -285,6 +288,25 @@ impl LossRecovery {
     pub(super) fn is_new_cluster(&self, state: ProtocolState<'_>, now: Instant) -> Option<bool> {
         self.new_cluster_check
             .is_new_cluster(state, self.leaderless_ms(now))
+    }
+
+    /// Warns every few seconds of the running voters for which this empty voter waits.
+    pub(super) fn warn_of_undecided_voters(&mut self, state: ProtocolState<'_>, now: Instant) {
+        let quiet_since = self.warned_of_undecided_at.unwrap_or(self.started_at);
+        if !state.is_voter() || now.since(quiet_since) < PROGRESS_LOG_INTERVAL_MS {
+            return;
+        }
+        self.warned_of_undecided_at = Some(now);
+
+        let voters = self.new_cluster_check.undecided_voters(state);
+        if !voters.is_empty() {
+            tracing::warn!(
+                "This node has an empty log, and starts no new cluster while these voters may be \
+                 running with metadata: {}. Check their server logs, and that they and this node \
+                 can connect to each other and authorize each other",
+                list(voters)
+            );
+        }
     }
 
     /// Gives up the comparison of the log end with what a leader remembers of this node.

@@ -17,10 +17,6 @@ use crate::raft::step::Step;
 use crate::types::conflict::HistoryConflict;
 use crate::types::{Epoch, ErrorCode, Instant, NodeId, Offset, ReplicaKey};
 
-/// An empty voter waits this many election timeouts for the Vote request of a voter that does not
-/// support the pre-vote. Then it counts that voter as unreachable.
-const UNSUPPORTED_WAIT_ELECTION_TIMEOUTS: u64 = 10;
-
 impl LossRecovery {
     /// When the probes without a result are repeated.
     pub(in crate::raft::extensions) fn probe_deadline(&self, state: ProtocolState<'_>) -> Instant {
@@ -72,7 +68,13 @@ impl LossRecovery {
         // too.
         if self.loss == Some(Loss::Empty) && state.is_voter() {
             for (voter, peer) in state.voters.peers(state.config) {
-                probes.push((peer, Probe::EmptyLog, empty_log_probe(state, voter.key)));
+                let pre_vote = empty_log_probe(state, voter.key);
+                probes.push((peer.clone(), Probe::EmptyLog, pre_vote));
+
+                if self.new_cluster_check.needs_epoch_of(voter.key.id) {
+                    let fetch = Request::fetch_in_epoch_0(state.config.request_cluster_id());
+                    probes.push((peer, Probe::FirstEpoch, fetch));
+                }
             }
         }
 
@@ -105,21 +107,25 @@ impl LossRecovery {
     /// The pre-vote with an empty log has got no response from `voter`.
     pub(in crate::raft::extensions) fn on_new_cluster_probe_failed(
         &mut self,
-        state: ProtocolState<'_>,
         calls: &mut Calls,
         voter: NodeId,
         fault: CallFault,
-        now: Instant,
     ) {
-        // A voter without the pre-vote (Kafka 3.9) shows its log when it requests votes. If it has
-        // records, it does so soon, because it votes for no empty log.
-        let wait_ms = UNSUPPORTED_WAIT_ELECTION_TIMEOUTS * state.config.election_timeout_ms;
-        if fault == CallFault::Unsupported && self.leaderless_ms(now) < wait_ms {
+        if fault == CallFault::Unsupported {
             self.new_cluster_check.on_probe_unsupported(voter);
             calls.end_backoff(PeerName::Node(voter));
         } else {
             self.new_cluster_check.on_unreachable(voter);
         }
+    }
+
+    /// `voter`, which lacks the pre-vote, has responded to the fetch in epoch 0.
+    pub(in crate::raft::extensions) fn on_first_epoch_probe_response(
+        &mut self,
+        voter: NodeId,
+        response: &FetchResponse,
+    ) {
+        self.new_cluster_check.on_fetch_response(voter, response);
     }
 
     /// `peer` has responded to the status query of round `number`.
@@ -186,6 +192,15 @@ impl LossRecovery {
         if self.loss == Some(Loss::Empty) {
             let may_be_voter = local_voter.is_some() || quorum.is_none();
             return LogVerification::Changed(may_be_voter.then_some(Loss::VoteAndRecords));
+        }
+
+        // Without the leader's answer, this node trusts its directory as Kafka does. If it waited
+        // instead, no voter without the permission could ever rejoin.
+        if quorum.is_none() {
+            tracing::info!(
+                "This node cannot ask the leader whether its directory is an outdated copy, \
+                 because that needs the permission Describe on the cluster"
+            );
         }
 
         match local_voter {
