@@ -39,6 +39,8 @@ pub(super) enum Risk {
     },
     /// These brokers neither accept nor refuse a connection.
     UnreachableBrokers(Vec<NodeId>),
+    /// These addresses of old or new controllers neither accept nor refuse a connection.
+    UnreachableControllers(Vec<HostPort>),
 }
 
 impl Risk {
@@ -54,8 +56,8 @@ impl Risk {
             Self::OldController(..) | Self::RunningBroker(..) | Self::UnidentifiedPort { .. } => {
                 true
             }
-            // A broker is also unreachable if its machine is off.
-            Self::UnreachableBrokers(_) => false,
+            // A node is also unreachable if its machine is off.
+            Self::UnreachableBrokers(_) | Self::UnreachableControllers(_) => false,
         }
     }
 
@@ -80,7 +82,9 @@ impl Risk {
                 "If a broker or an old voter listens there, stop it. If it is something else, such \
                  as a proxy, add --ignore-port {address}."
             )),
-            Self::RunningBroker(..) | Self::UnreachableBrokers(_) => None,
+            Self::RunningBroker(..)
+            | Self::UnreachableBrokers(_)
+            | Self::UnreachableControllers(_) => None,
         }
     }
 }
@@ -129,6 +133,12 @@ impl fmt::Display for Risk {
                 form(ids.len(), "broker", "brokers"),
                 list(ids)
             ),
+            Self::UnreachableControllers(addresses) => write!(
+                f,
+                "cannot reach {} to check for a running controller. Old voters can form a second \
+                 quorum, so stop them before you start the new voters.",
+                list(addresses)
+            ),
         }
     }
 }
@@ -176,6 +186,14 @@ pub(super) fn refuse_or_warn(risks: Vec<Risk>, accepts_loss: bool) -> anyhow::Re
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unreachable_controller_is_named_and_causes_no_refusal() {
+        let risk = Risk::UnreachableControllers(Vec::from_iter(HostPort::parse("ctl-1:9093")));
+
+        assert!(risk.to_string().contains("cannot reach ctl-1:9093"));
+        refuse_or_warn(vec![risk], false).unwrap();
+    }
 
     #[test]
     fn unreachable_broker_is_listed_in_a_refusal_and_never_causes_one() {

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use anyhow::{anyhow, bail};
 use kraftd_core::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER};
-use kraftd_core::raft::{RaftError, VoteResponse};
-use kraftd_core::types::{ErrorCode, NodeId, OffsetAndEpoch, PortState};
+use kraftd_core::raft::{FetchResponse, LocalStatus, RaftError};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, PortState};
 use kraftd_shell::client::Outgoing;
 use kraftd_shell::client::PeerSettings;
 use kraftd_shell::client::brokers::port_states;
@@ -70,11 +70,19 @@ impl RunningNodeSearch<'_> {
     pub(super) fn run(&self) -> anyhow::Result<Vec<Risk>> {
         let network = Network::new()?;
 
-        let controllers = self.identify_controllers(&network);
+        let ports = self.controller_ports.iter();
+        let ports = ports.map(|(address, id)| (*id, address.clone()));
+        let controller_states = network.block_on(port_states(ports.collect()));
+        let controllers = self.identify_controllers(&network, &controller_states);
         let has_new_quorum_started = controllers
             .values()
             .any(|found| matches!(found, Ok(Listener::NewController)));
         let mut risks = self.risks_of(controllers);
+
+        let unreachable_addresses = unreachable_controllers(&controller_states);
+        if !unreachable_addresses.is_empty() {
+            risks.push(Risk::UnreachableControllers(unreachable_addresses));
+        }
 
         // A node that is late must be able to join a new quorum that already has its brokers.
         if has_new_quorum_started {
@@ -94,10 +102,12 @@ impl RunningNodeSearch<'_> {
         Ok(risks)
     }
 
-    fn identify_controllers(&self, network: &Network) -> Identities {
-        let ports = self.controller_ports.iter();
-        let ports = ports.map(|(address, id)| (*id, address.clone()));
-        let open_ports = open_ports(&network.block_on(port_states(ports.collect())));
+    fn identify_controllers(
+        &self,
+        network: &Network,
+        states: &[(NodeId, HostPort, PortState)],
+    ) -> Identities {
+        let open_ports = open_ports(states);
 
         // Usually nothing runs, and then the keystores need not be readable.
         let Some((_, first_address)) = open_ports.first() else {
@@ -185,8 +195,11 @@ impl NewQuorum {
         let settings = access.map_err(|why| anyhow!(why))?;
         let mut connection = Connection::open(&settings, address).await?;
         if connection.is_controller() {
-            let response = connection.query_status(&self.cluster_id).await?;
-            return self.classify_controller(&response);
+            if let Some(status) = connection.query_status(&self.cluster_id).await? {
+                return Ok(self.classify_status(&status));
+            }
+            let response = connection.query_log_start(&self.cluster_id).await?;
+            return self.classify_fetch_response(&response);
         }
 
         // A broker needs neither a permission nor a controller for this request.
@@ -197,30 +210,33 @@ impl NewQuorum {
         }
     }
 
-    fn classify_controller(&self, response: &VoteResponse) -> anyhow::Result<Listener> {
-        let snapshot_id = self.initial_snapshot_id;
-        let has_new_log = match (response.local_status.as_deref(), response.error) {
-            (Some(status), _) if status.cluster_id != self.cluster_id => {
-                return Ok(Listener::OtherCluster);
-            }
-            // The epoch alone is not enough: an old voter that has lost records takes its next
-            // epoch from the clock too. But its log still starts below the new snapshot.
-            (Some(status), _) => {
-                let log_start = status.log_start.map_or(status.log_end, |start| start.0);
-                log_start >= snapshot_id.offset.0 && status.last_epoch >= snapshot_id.epoch
-            }
-            (None, RaftError::Top(ErrorCode::InconsistentClusterId)) => {
-                return Ok(Listener::OtherCluster);
-            }
-            (None, RaftError::Top(code)) => bail!("the controller responds with {code}"),
-            // The Java controller reports only its epoch.
-            (None, _) => response.hint.epoch >= snapshot_id.epoch,
-        };
+    fn classify_status(&self, status: &LocalStatus) -> Listener {
+        if status.cluster_id != self.cluster_id {
+            return Listener::OtherCluster;
+        }
+        let log_start = status.log_start.unwrap_or(Offset(status.log_end));
+        self.classify_log(log_start, status.last_epoch)
+    }
 
-        if has_new_log {
-            Ok(Listener::NewController)
+    /// Classifies a controller that reports no status.
+    fn classify_fetch_response(&self, response: &FetchResponse) -> anyhow::Result<Listener> {
+        if response.error == RaftError::Top(ErrorCode::InconsistentClusterId) {
+            return Ok(Listener::OtherCluster);
+        }
+        if !response.describes_controller() {
+            bail!("the controller responds with {}", response.error.code());
+        }
+        Ok(self.classify_log(response.log_start, response.hint.epoch))
+    }
+
+    /// The epoch alone is not enough: elections raise it, and an old voter that has lost records
+    /// takes its next epoch from the clock too. But its log still starts below the new snapshot.
+    fn classify_log(&self, log_start: Offset, epoch: Epoch) -> Listener {
+        let snapshot_id = self.initial_snapshot_id;
+        if log_start >= snapshot_id.offset && epoch >= snapshot_id.epoch {
+            Listener::NewController
         } else {
-            Ok(Listener::OldController)
+            Listener::OldController
         }
     }
 }
@@ -304,6 +320,15 @@ fn open_ports(states: &[(NodeId, HostPort, PortState)]) -> Vec<NodeAddress> {
     Vec::from_iter(accepting_states.map(|(id, address, _)| (*id, address.clone())))
 }
 
+/// The controllers' addresses that neither accept nor refuse a connection. Each address counts,
+/// because a controller that moves has one on its old machine, and one on its new machine.
+fn unreachable_controllers(states: &[(NodeId, HostPort, PortState)]) -> Vec<HostPort> {
+    let unknown_states = states
+        .iter()
+        .filter(|(.., state)| *state == PortState::Unknown);
+    Vec::from_iter(unknown_states.map(|(_, address, _)| address.clone()))
+}
+
 /// The nodes on which no port has accepted or refused the connection. One such port is enough to
 /// count as reachable, because a node often has listeners that are meant for other networks.
 fn unreachable_nodes(states: &[(NodeId, HostPort, PortState)]) -> Vec<NodeId> {
@@ -319,7 +344,6 @@ fn unreachable_nodes(states: &[(NodeId, HostPort, PortState)]) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use kraftd_core::raft::LeaderHint;
-    use kraftd_core::types::{Epoch, Offset};
 
     use super::*;
 
@@ -345,7 +369,22 @@ mod tests {
     }
 
     #[test]
-    fn java_controller_is_classified_by_its_epoch_unless_it_rejects_the_request() {
+    fn old_address_of_a_controller_is_unreachable_although_its_new_one_answers() {
+        let address = |host: &str| HostPort {
+            host: host.into(),
+            port: 9093,
+        };
+        let states = [
+            (NodeId(1), address("old"), PortState::Unknown),
+            (NodeId(1), address("new"), PortState::Refuses),
+            (NodeId(2), address("other"), PortState::Accepts),
+        ];
+
+        assert_eq!(unreachable_controllers(&states), [address("old")]);
+    }
+
+    #[test]
+    fn java_controller_is_classified_by_its_log_start_and_epoch_unless_it_rejects_the_request() {
         let new_quorum = NewQuorum {
             cluster_id: "ours".into(),
             initial_snapshot_id: OffsetAndEpoch {
@@ -353,27 +392,25 @@ mod tests {
                 epoch: Epoch(9),
             },
         };
+        let not_leader = RaftError::Partition(ErrorCode::NotLeaderOrFollower);
         let fenced = RaftError::Partition(ErrorCode::FencedLeaderEpoch);
         let other_cluster = RaftError::Top(ErrorCode::InconsistentClusterId);
         let denied = RaftError::Top(ErrorCode::ClusterAuthorizationFailed);
 
-        for (error, epoch, expected) in [
-            (RaftError::None, 0, Some(Listener::OldController)),
-            (fenced, 8, Some(Listener::OldController)),
-            (fenced, 9, Some(Listener::NewController)),
-            (other_cluster, 0, Some(Listener::OtherCluster)),
-            (denied, 0, None),
+        for (error, epoch, log_start, expected) in [
+            (not_leader, 0, 0, Some(Listener::OldController)),
+            (fenced, 8, 9_000, Some(Listener::OldController)),
+            (fenced, 12, 8_000, Some(Listener::OldController)),
+            (fenced, 9, 9_000, Some(Listener::NewController)),
+            (other_cluster, 0, 0, Some(Listener::OtherCluster)),
+            (denied, 0, 0, None),
         ] {
-            let response = VoteResponse {
-                error,
-                hint: LeaderHint {
-                    epoch: Epoch(epoch),
-                    ..LeaderHint::default()
-                },
-                granted: false,
-                local_status: None,
+            let hint = LeaderHint {
+                epoch: Epoch(epoch),
+                ..LeaderHint::default()
             };
-            assert_eq!(new_quorum.classify_controller(&response).ok(), expected);
+            let response = FetchResponse::empty(error, hint, Offset(log_start));
+            assert_eq!(new_quorum.classify_fetch_response(&response).ok(), expected);
         }
     }
 }

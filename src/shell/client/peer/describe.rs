@@ -9,10 +9,10 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{
-    CallFault, DescribeQuorumResponse, FetchRequest, FetchResponse, PeerRequest, RaftError,
-    Request, Response, VoteResponse,
+    CallFault, DescribeQuorumResponse, FetchRequest, FetchResponse, LocalStatus, PeerRequest,
+    RaftError, Request, Response,
 };
-use kraftd_core::types::{ErrorCode, NodeId, ReplicaKey, Uuid};
+use kraftd_core::types::{Epoch, ErrorCode, NodeId};
 
 use super::connection::Connection;
 use super::errors::{PeerError, other_api};
@@ -87,57 +87,39 @@ impl Connection {
         }
     }
 
-    /// Asks a controller of any release and in any state for its epoch; kraftd adds its local
-    /// status. A controller of another cluster responds with an error. Needs CLUSTER_ACTION, which
-    /// every node has.
-    pub async fn query_status(&mut self, cluster_id: &str) -> Result<VoteResponse, PeerError> {
-        let cluster_id = Some(cluster_id.to_owned());
-        let query = Request::status_query_in_epoch_0(cluster_id.clone(), None);
+    /// Asks a controller in any state for kraftd's local status. `None` for the Java controller,
+    /// and for a node that rejects the query. Needs CLUSTER_ACTION, which every node has.
+    pub async fn query_status(
+        &mut self,
+        cluster_id: &str,
+    ) -> Result<Option<Box<LocalStatus>>, PeerError> {
+        let query = Request::status_query_in_epoch_0(Some(cluster_id.to_owned()), None);
 
         match self.request(query).await {
-            Ok(PeerAnswer::Raft(Response::Vote(response))) => Ok(response),
+            Ok(PeerAnswer::Raft(Response::Vote(response))) => Ok(response.local_status),
             Ok(_) => Err(other_api()),
             // The query is a pre-vote, which Kafka 3.9 lacks.
-            Err(error) if error.fault == CallFault::Unsupported => {
-                let response = self.fetch_as_no_replica(cluster_id, 0).await?;
-                Ok(VoteResponse {
-                    error: response.error,
-                    hint: response.hint,
-                    granted: false,
-                    local_status: None,
-                })
-            }
+            Err(error) if error.fault == CallFault::Unsupported => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Asks a controller of any release for its epoch and its log start offset. A controller of
+    /// another cluster responds with an error. Needs CLUSTER_ACTION.
+    pub async fn query_log_start(&mut self, cluster_id: &str) -> Result<FetchResponse, PeerError> {
+        self.fetch(Request::fetch_in_epoch_0(Some(cluster_id.to_owned())))
+            .await
     }
 
     /// Sends a Fetch without a replica id and without a wait. Every node responds with its epoch
     /// and leader, and with an error unless it leads in `epoch`; none leads in 0. Needs
     /// CLUSTER_ACTION.
     pub async fn fetch_in(&mut self, epoch: i32) -> Result<FetchResponse, PeerError> {
-        self.fetch_as_no_replica(None, epoch).await
+        let fetch = FetchRequest::without_replica(None, Epoch(epoch));
+        self.fetch(Request::Fetch(fetch)).await
     }
 
-    async fn fetch_as_no_replica(
-        &mut self,
-        cluster_id: Option<String>,
-        epoch: i32,
-    ) -> Result<FetchResponse, PeerError> {
-        let fetch = Request::Fetch(FetchRequest {
-            cluster_id,
-            replica: ReplicaKey {
-                id: NodeId::NONE,
-                directory: Uuid::nil(),
-            },
-            current_leader_epoch: epoch,
-            fetch_offset: 0,
-            last_fetched_epoch: 0,
-            high_watermark: -1,
-            max_wait_ms: 0,
-            max_bytes: 1,
-            declines_leadership: false,
-        });
-
+    async fn fetch(&mut self, fetch: Request) -> Result<FetchResponse, PeerError> {
         match self.request(fetch).await? {
             PeerAnswer::Raft(Response::Fetch(response)) => Ok(response),
             _ => Err(other_api()),
