@@ -260,6 +260,8 @@ impl Config {
             Kind::Script(
                 Scenario::TwoHistories
                     | Scenario::TwoRuns
+                    | Scenario::RestoreBesideJava
+                    | Scenario::SecretiveVoter
                     | Scenario::HeldReplica
                     | Scenario::Edge(_)
             )

@@ -27,6 +27,8 @@ pub(crate) enum Scenario {
     Edge(Edge),
     TwoRuns,
     HeldReplica,
+    RestoreBesideJava,
+    SecretiveVoter,
 }
 
 /// A voter prefers to lead; see `world/takeovers.rs`.
@@ -272,6 +274,7 @@ impl Scenario {
             .chain([Edge::LateBrokers, Edge::StopOfEverything].map(Self::Edge))
             .chain([Self::Edge(Edge::UntestedAddresses)])
             .chain([Edge::HeldBrokers, Edge::LateElr].map(Self::Edge))
+            .chain([Self::RestoreBesideJava, Self::SecretiveVoter])
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.
@@ -328,6 +331,8 @@ impl Scenario {
             Self::Sick(episode) => episode.name(),
             Self::TwoHistories => "two histories stay apart until the operator chooses",
             Self::TwoRuns => "directories from two runs of a move never mix",
+            Self::RestoreBesideJava => "a restored directory erases nothing on Java voters",
+            Self::SecretiveVoter => "empty voters wait for a voter that does not show its log",
             Self::HeldReplica => "a replica that has proven a loss keeps its copy",
             Self::Takeover(scene) => scene.name(),
             Self::Edge(edge) => edge.name(),
@@ -357,6 +362,8 @@ impl Scenario {
             | Self::Takeover(_)
             | Self::Edge(_)
             | Self::TwoRuns
+            | Self::RestoreBesideJava
+            | Self::SecretiveVoter
             | Self::TwoHistories => 3,
         }
     }

@@ -5,6 +5,7 @@
 mod forks;
 pub(crate) mod held;
 pub(crate) mod runs;
+pub(crate) mod secretive;
 mod stakes;
 mod standalone;
 mod voters;

@@ -1,5 +1,7 @@
 //! An operator runs `kraftd move` several times on one source, and each voter gets the directory of
 //! any run, keeps its old one, or is formatted. The voters start in any order, and far apart.
+//!
+//! In a second story, some voters are Java controllers, of Kafka 3.9 or later.
 
 use std::hash::Hasher;
 use std::path::Path;
@@ -38,6 +40,36 @@ struct Run {
 
 /// Plays the story, and adds it to `trace`.
 pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) {
+    let mut voters = voters_with_history(config, seed);
+    let directories = voters.choose_directories();
+    play(&mut voters, &directories);
+    trace.write_u64(voters.trace.hash());
+}
+
+/// Plays the story with Java voters, and adds it to `trace`. They do not check their directories,
+/// so they are among the majority that has the same one.
+pub(crate) fn run_beside_java(config: &Config, seed: u64, trace: &mut impl Hasher) {
+    let mut voters = voters_with_history(config, seed);
+    let (directories, winners) = loop {
+        let directories = voters.choose_directories();
+        if let Some(winners) = majority_with_one_directory(&directories) {
+            break (directories, winners);
+        }
+    };
+
+    let has_pre_vote = voters.rng.below(3) == 0;
+    let kraftd_winners = voters.rng.below(2) as usize;
+    for at in &winners[kraftd_winners..] {
+        let setup = &mut voters.hosts[*at].setup;
+        setup.is_java = true;
+        setup.pre_vote = has_pre_vote;
+    }
+
+    play(&mut voters, &directories);
+    trace.write_u64(voters.trace.hash());
+}
+
+fn voters_with_history(config: &Config, seed: u64) -> Voters {
     let mut config = config.clone();
     (
         config.snapshots.bytes_between_snapshots,
@@ -45,18 +77,21 @@ pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) {
     ) = (u64::MAX, None);
     config.unknown_name = false;
     let mut voters = Voters::new(config, seed);
-    play(&mut voters);
-    trace.write_u64(voters.trace.hash());
+    voters.make_history(&Vec::from_iter(0..voters.hosts.len()));
+    voters
 }
 
-fn play(voters: &mut Voters) {
-    let count = voters.hosts.len();
-    voters.make_history(&Vec::from_iter(0..count));
-    let directories = voters.choose_directories();
-    voters.hand_out(&directories);
+fn majority_with_one_directory(directories: &[Directory]) -> Option<Vec<usize>> {
+    let count = directories.len();
     let holders = |own: Directory| (0..count).filter(|at| directories[*at] == own).collect();
     let mut groups = directories.iter().map(|own| holders(*own));
-    let winners: Option<Vec<usize>> = groups.find(|group: &Vec<_>| group.len() >= majority(count));
+    groups.find(|group: &Vec<_>| group.len() >= majority(count))
+}
+
+fn play(voters: &mut Voters, directories: &[Directory]) {
+    let count = voters.hosts.len();
+    voters.hand_out(directories);
+    let winners = majority_with_one_directory(directories);
     let is_winner = |at: &usize| winners.iter().flatten().any(|winner| winner == at);
     let is_moved = |at: &usize| matches!(directories[*at], Directory::Run(_));
     voters.may_leave = (0..count)
@@ -67,7 +102,9 @@ fn play(voters: &mut Voters) {
         voters.until_commits_on(&winners);
         if directories.iter().any(|own| *own > directories[winners[0]]) {
             voters.until("a voter of a later run stops", |voters| voters.has_left);
-            if !directories.contains(&Directory::Empty) {
+            // A Java voter would vote after the loss of its disk.
+            let is_java = voters.hosts[winners[0]].setup.is_java;
+            if !directories.contains(&Directory::Empty) && !is_java {
                 voters.lose_a_disk(winners[0]);
             }
         }

@@ -7,9 +7,9 @@ use kraftd_core::controller::{Request, Settings};
 use kraftd_core::disk::Command;
 use kraftd_core::image::Image;
 use kraftd_core::node::{self, Answer, Effect, Event, PeerAnswer, ReplayedSnapshot};
-use kraftd_core::raft::{self, CallFault, PeerRequest, RecoveryOptions};
+use kraftd_core::raft::{self, CallFault, PeerRequest, RaftError, RecoveryOptions};
 use kraftd_core::types::{
-    CallId, Instant, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp,
+    CallId, ErrorCode, Instant, NodeId, Now, Offset, OffsetAndEpoch, SplitMix, Ticket, Timestamp,
 };
 
 use crate::brokers::broker::Broker;
@@ -44,6 +44,10 @@ pub(super) struct Voters {
     pub commits: Option<runs_apart::Law>,
     /// Each message to the first voter takes so much longer.
     pub lag_ms: u64,
+    /// The node that accepts connections, but can open none.
+    pub cannot_connect: Option<usize>,
+    /// The node that authorizes no other node.
+    pub denies_all: Option<usize>,
     pub excused: Vec<&'static str>,
     /// The hash of everything that the nodes have done.
     pub trace: Trace,
@@ -72,6 +76,8 @@ impl Voters {
             has_left: false,
             commits: None,
             lag_ms: 0,
+            cannot_connect: None,
+            denies_all: None,
             excused: Vec::new(),
             trace: Trace::new(false),
             now: 0,
@@ -107,11 +113,13 @@ impl Voters {
         drop(disk.open(&disk.memory, false));
         self.kill(at);
         let host = &mut self.hosts[at];
-        let opened = host
+        let mut opened = host
             .disk
             .open(&host.disk.memory, false)
             .expect("a usable directory");
         host.lives += 1;
+        // The Java controller does not check its restore.
+        opened.recovered.is_unused &= !host.setup.is_java;
         // Only a move leaves a log that needs its snapshot.
         let newest = opened.recovered.snapshots.last().copied();
         let image = match newest.filter(|_| self.commits.is_some()) {
@@ -304,18 +312,20 @@ impl Voters {
                 call,
                 to,
                 request: PeerRequest::Raft(request),
-            } => {
-                let Some(to) = resolve(&to.host).filter(|to| self.hosts[*to].is_up()) else {
-                    let outcome = Err(CallFault::Closed);
-                    return self.deliver(at, life, Event::Answered { call, outcome });
-                };
-                let ticket = self.send(to, request);
-                self.callers.insert(ticket, (at, life, call));
-            }
+            } => match self.transmit(at, &to.host, request) {
+                Ok(ticket) => drop(self.callers.insert(ticket, (at, life, call))),
+                Err(fault) => {
+                    let outcome = Err(fault);
+                    self.deliver(at, life, Event::Answered { call, outcome });
+                }
+            },
             Effect::Reply {
                 ticket,
-                answer: Answer::Raft(response),
+                answer: Answer::Raft(mut response),
             } => {
+                if self.denies_all == Some(at) {
+                    deny(&mut response);
+                }
                 let Some((to, life, call)) = self.callers.remove(&ticket) else {
                     self.responses.insert(ticket, response);
                     return;
@@ -339,6 +349,41 @@ impl Voters {
             }
             _ => {}
         }
+    }
+
+    /// Sends a request of node `from` to the node at `host`, as their releases would.
+    fn transmit(
+        &mut self,
+        from: usize,
+        host: &str,
+        request: raft::Request,
+    ) -> Result<Ticket, CallFault> {
+        // Kafka 3.9 neither sends nor accepts a pre-vote. So without a leader, it keeps raising its
+        // epoch.
+        let is_pre_vote = matches!(
+            &request,
+            raft::Request::Vote(vote) | raft::Request::StatusQuery(vote) if vote.pre_vote
+        );
+        if is_pre_vote && !self.hosts[from].setup.pre_vote {
+            return Err(CallFault::Unsupported);
+        }
+
+        let to = resolve(host).ok_or(CallFault::Closed)?;
+        if !self.hosts[to].is_up() || self.cannot_connect == Some(from) {
+            return Err(CallFault::Closed);
+        }
+        if is_pre_vote && !self.hosts[to].setup.pre_vote {
+            return Err(CallFault::Unsupported);
+        }
+
+        // The Java controller ignores the tagged field of a status query.
+        let request = match request {
+            raft::Request::StatusQuery(vote) if self.hosts[to].setup.is_java => {
+                raft::Request::Vote(vote)
+            }
+            other => other,
+        };
+        Ok(self.send(to, request))
     }
 
     /// Executes the oldest command to the disk.
@@ -377,6 +422,26 @@ impl Voters {
         drop(mounted);
         done.into_iter()
             .for_each(|it| self.input(at, Event::Disk(it)));
+    }
+}
+
+/// Turns the response to a request of a voter without a leader into that of an authorizer.
+fn deny(response: &mut raft::Response) {
+    let error = RaftError::Top(ErrorCode::ClusterAuthorizationFailed);
+    let hint = raft::LeaderHint::default();
+    match response {
+        raft::Response::Vote(vote) => {
+            *vote = raft::VoteResponse {
+                error,
+                hint,
+                granted: false,
+                local_status: None,
+            };
+        }
+        raft::Response::Fetch(fetch) => {
+            *fetch = raft::FetchResponse::empty(error, hint, Offset::ZERO);
+        }
+        _ => {}
     }
 }
 

@@ -149,6 +149,14 @@ impl Scenario {
                 let seed = world.rng.faults.next_u64();
                 crate::histories::runs::run(&world.config, seed, &mut world.trace);
             }
+            Self::RestoreBesideJava => {
+                let seed = world.rng.faults.next_u64();
+                crate::histories::runs::run_beside_java(&world.config, seed, &mut world.trace);
+            }
+            Self::SecretiveVoter => {
+                let seed = world.rng.faults.next_u64();
+                crate::histories::secretive::run(&world.config, seed, &mut world.trace);
+            }
             Self::HeldReplica => {
                 let seed = world.rng.faults.next_u64();
                 crate::histories::held::run(&world.config, seed, &mut world.trace);
