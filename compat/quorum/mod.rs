@@ -12,6 +12,7 @@ mod held;
 pub(crate) mod messages;
 mod power_cut;
 mod recovery;
+mod restore;
 mod rolling;
 mod snapshots;
 mod takeover;
