@@ -13,13 +13,19 @@ use kraftd_core::types::log_end::{LogAnswer, LogEnds, LogQuery};
 use kraftd_core::types::{ApiError, Instant, NodeId, Now, Offset, PortState, Ticket, Timestamp};
 
 use crate::overrulings::Elections;
-use crate::overtakings::EarlyFencing;
 
 pub(crate) fn settings(lines: &[(&str, &str)]) -> Settings {
     let lines = lines
         .iter()
         .chain(&[("metadata.max.idle.interval.ms", "0")]);
     Settings::read(lines.map(|it| (it.0.into(), it.1.into())).collect())
+}
+
+/// The fencing of a broker before the end of its session.
+pub(crate) struct EarlyFencing {
+    pub broker: NodeId,
+    /// The metadata before the fencing.
+    pub image: Image,
 }
 
 pub(crate) struct Controller<'a> {

@@ -48,6 +48,7 @@ pub(crate) enum Exception {
     FailureDuringWait,
     WritesAfterFencing,
     FailureAfterRescue,
+    ReturnOfDroppedMessages,
     MissedPurge,
     LastLeaderReturns,
     HiddenHole,
@@ -55,7 +56,7 @@ pub(crate) enum Exception {
 }
 
 impl Exception {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::HeldDisk,
         Self::EarlierFencing,
         Self::Wait,
@@ -63,6 +64,7 @@ impl Exception {
         Self::FailureDuringWait,
         Self::WritesAfterFencing,
         Self::FailureAfterRescue,
+        Self::ReturnOfDroppedMessages,
         Self::MissedPurge,
         Self::LastLeaderReturns,
         Self::HiddenHole,
@@ -80,6 +82,7 @@ impl Exception {
                 "| a broker or the active controller fails during one of these waits"
             }
             Self::FailureAfterRescue => "| the more complete replica fails after its election",
+            Self::ReturnOfDroppedMessages => "| Kafka's candidate fails after a rescue",
             Self::LastLeaderReturns => "| the last leader returns during one of these waits",
             Self::MissedPurge => "| DeleteRecords has reached neither Kafka's candidate nor",
             Self::HiddenHole => "| the elected replica has a hole that [no check]",
@@ -107,14 +110,16 @@ pub(crate) struct Cost {
     /// Scenes in which it has lost an `acks=all` message that both controllers have acknowledged,
     /// and that the other has kept.
     pub scenes_with_lost_messages: usize,
-    /// The same for a message that only its leader has acknowledged, as with `acks=1`.
+    /// Those of them without a rare action, such as a hole or segments that were deleted by hand.
+    pub usual_scenes_with_lost_messages: usize,
+    /// Scenes in which it has lost such a message with `acks=1`.
     pub scenes_with_lost_appends: usize,
     /// Scenes in which it has lost an `acks=all` message that the other has not acknowledged.
     pub scenes_with_lost_extra_writes: usize,
 }
 
 impl Cost {
-    fn of_scene(own: &Outcome, other: &Outcome) -> Self {
+    fn of_scene(steps: &[Step], own: &Outcome, other: &Outcome) -> Self {
         let mut cost = Self::default();
         for (own, other) in own.partitions.iter().zip(&other.partitions) {
             cost.erased += own.erased().count_ones() as usize;
@@ -126,6 +131,10 @@ impl Cost {
             cost.scenes_with_lost_messages |= usize::from(lost_messages != 0);
             cost.scenes_with_lost_appends |= usize::from(lost_appends != 0);
             cost.scenes_with_lost_extra_writes |= usize::from(lost_extra_writes != 0);
+        }
+
+        if !steps.iter().any(|step| step.action.is_rare()) {
+            cost.usual_scenes_with_lost_messages = cost.scenes_with_lost_messages;
         }
         cost
     }
@@ -143,6 +152,7 @@ impl Costs {
             sum.erased += more.erased;
             sum.outage += more.outage;
             sum.scenes_with_lost_messages += more.scenes_with_lost_messages;
+            sum.usual_scenes_with_lost_messages += more.usual_scenes_with_lost_messages;
             sum.scenes_with_lost_appends += more.scenes_with_lost_appends;
             sum.scenes_with_lost_extra_writes += more.scenes_with_lost_extra_writes;
         }
@@ -225,6 +235,10 @@ impl Fate {
             } else {
                 Exception::Wait
             })
+        } else if self.rescuer.is_some() && lost != 0 && lost & !java.dropped == 0 {
+            // A leader under Java has lacked these messages too, so only a later election has
+            // brought them back.
+            Some(Exception::ReturnOfDroppedMessages)
         } else if lost & self.in_holes != 0 && lost & !(self.in_holes | java.dropped) == 0 {
             Some(Exception::HiddenHole)
         } else if self.rescuer.is_some() && self.harm(java) == Some(Harm::RevivedMessages) {
@@ -300,8 +314,8 @@ impl Judge {
             stage.play(&self.java, steps),
         );
         costs.add(Costs {
-            kraftd: Cost::of_scene(&ours, &java),
-            java: Cost::of_scene(&java, &ours),
+            kraftd: Cost::of_scene(steps, &ours, &java),
+            java: Cost::of_scene(steps, &java, &ours),
         });
 
         let pairs = ours.partitions.iter().zip(&java.partitions).enumerate();
@@ -447,6 +461,19 @@ fn exceptions_hide_no_further_loss() {
     };
     assert_eq!(holed.situation(&java), Some(Exception::HiddenHole));
     assert_eq!(Fate { kept: 0, ..holed }.situation(&java), None);
+
+    let rescued = Fate {
+        kept: 0b10,
+        rescuer: Some(1),
+        ..java
+    };
+    let dropping = Fate {
+        dropped: 0b01,
+        ..java
+    };
+    let situation = rescued.situation(&dropping);
+    assert_eq!(situation, Some(Exception::ReturnOfDroppedMessages));
+    assert_eq!(Fate { kept: 0, ..rescued }.situation(&dropping), None);
 
     let destroyed = Fate {
         kept: 0b10,

@@ -167,7 +167,7 @@ fn print(judge: &Judge, tally: &Tally) {
 }
 
 /// The counts of the README and of `docs/protection-rules.md`.
-fn loss_table(Costs { kraftd, java }: Costs) -> [String; 4] {
+fn loss_table(Costs { kraftd, java }: Costs) -> [String; 5] {
     let row = |kraftd: usize, java: usize, what: &str| format!("{kraftd:>9}{java:>9} {what}");
     [
         "   kraftd     Java scenes in which this controller loses".to_owned(),
@@ -175,6 +175,11 @@ fn loss_table(Costs { kraftd, java }: Costs) -> [String; 4] {
             kraftd.scenes_with_lost_messages,
             java.scenes_with_lost_messages,
             "an acks=all message that both have acknowledged, and that the other keeps",
+        ),
+        row(
+            kraftd.usual_scenes_with_lost_messages,
+            java.usual_scenes_with_lost_messages,
+            "such a message without a rare action",
         ),
         row(
             kraftd.scenes_with_lost_appends,

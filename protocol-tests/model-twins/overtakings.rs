@@ -2,29 +2,20 @@
 //! before the crash. That host may have lost its page cache, and would become the last leader in
 //! place of the crashed broker, whose log is intact.
 
-use kraftd_core::image::Image;
 use kraftd_core::types::NodeId;
 
 use crate::broker::Broker;
+use crate::controller::EarlyFencing;
 
-/// The fencing of a broker before the end of its session.
-pub(crate) struct EarlyFencing {
-    pub broker: NodeId,
-    /// The metadata before the fencing.
-    pub image: Image,
-}
+pub(crate) fn overtakes_dead_host(fencing: &EarlyFencing, brokers: &[Broker; 3]) -> bool {
+    let crash = brokers[fencing.broker.0 as usize - 1].death;
 
-impl EarlyFencing {
-    pub(crate) fn overtakes_dead_host(&self, brokers: &[Broker; 3]) -> bool {
-        let crash = brokers[self.broker.0 as usize - 1].death;
-
-        brokers.iter().any(|other| {
-            let Some(death) = other.death.filter(|death| death.is_of_host) else {
-                return false;
-            };
-            let registered = self.image.broker(NodeId(other.id)).expect("registered");
-            let is_unfenced = registered.epoch.0 == death.epoch && !registered.fenced;
-            is_unfenced && crash.is_none_or(|crash| death.time < crash.time)
-        })
-    }
+    brokers.iter().any(|other| {
+        let Some(death) = other.death.filter(|death| death.is_of_host) else {
+            return false;
+        };
+        let registered = fencing.image.broker(NodeId(other.id)).expect("registered");
+        let is_unfenced = registered.epoch.0 == death.epoch && !registered.fenced;
+        is_unfenced && crash.is_none_or(|crash| death.time < crash.time)
+    })
 }

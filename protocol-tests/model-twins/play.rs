@@ -13,6 +13,7 @@ use crate::broker::{Broker, Process};
 use crate::controller::Controller;
 use crate::fencings::{Fencings, MINUTE_TICKS};
 use crate::logs::{History, Messages, Replica, TOPIC, older};
+use crate::overtakings::overtakes_dead_host;
 use crate::scene::{Action, Step, Variant};
 
 /// So many heartbeat intervals are longer than a session.
@@ -307,7 +308,7 @@ impl Play<'_> {
             });
             self.judge_elections();
             for fencing in self.controller.early_fencings.drain(..) {
-                self.has_overtaken_host |= fencing.overtakes_dead_host(&self.brokers);
+                self.has_overtaken_host |= overtakes_dead_host(&fencing, &self.brokers);
             }
             self.fencings.follow(&self.controller.image, self.ticks);
         }

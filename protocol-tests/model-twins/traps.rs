@@ -182,6 +182,23 @@ fn rescue_can_change_the_unclean_election_of_another_partition() {
     assert!(fates.iter().any(is_side_effect), "{fates:?}");
 }
 
+/// Java elects broker 1 without the `acks=1` messages of broker 3, and then uncleanly broker 3.
+#[test]
+fn messages_that_a_second_unclean_election_brings_back_are_a_listed_exception() {
+    let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
+    let starts = [
+        (StartOnCopiedDisk, 2),
+        (StartWithoutTail, 1),
+        (StartOnCopiedDisk, 3),
+    ];
+    let scene = [&power_cut[..], &starts, &[(Silence, 1)]].concat();
+    let [(.., verdict), _] = fates_with(3, 2, true, &scene);
+    assert_eq!(
+        verdict,
+        Verdict::Excepted(Harm::LostAppends, Exception::ReturnOfDroppedMessages)
+    );
+}
+
 #[test]
 fn election_survives_a_change_during_its_wait_and_a_failover() {
     for change in [ChangeMinIsr, DisableElr] {
