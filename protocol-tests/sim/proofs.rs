@@ -157,6 +157,10 @@ fn check_damage(rival: &TrueLog, choice: &TrueLog) -> Option<&'static str> {
         return None;
     };
 
+    law!(
+        damage.veto.is_none() || overrulings_proven::may_be_vetoed(rival, choice),
+        "{rival:?} is intact, but elect vetoes it for {choice:?}"
+    );
     if !damage.seems_outdated {
         return None;
     }
