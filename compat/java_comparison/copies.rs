@@ -17,7 +17,7 @@ const STEPS: &[Step] = &[
     Create("cut", ALL, TWO), Create("tails", ALL, TWO), Write,
     Create("diverged", &[C, A, B], TWO), Write,
     Crash(C), Fenced(C), AddTail(C, "diverged", 200), WriteTo("diverged"),
-    // Brokers store their high watermarks every 5 s, and only those prove a commit.
+    // Brokers store their high watermarks every 5 s. Not even those may replace a diverged log.
     Seconds(7),
     // One by one, so that both controllers have the same last leader.
     Crash(B), Fenced(B), Crash(A),

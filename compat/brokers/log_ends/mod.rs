@@ -11,5 +11,5 @@ mod ordinary;
 mod pair;
 mod rescues;
 #[path = "../../../protocol-tests/harness/true_log.rs"]
-#[expect(dead_code, reason = "the simulation and the twins use the proofs")]
+#[expect(dead_code, reason = "the simulation and the twins use the proof")]
 mod true_log;

@@ -23,8 +23,8 @@
 //! # What each safeguard changes
 //!
 //! * **`crash_detection`.** Kafka fences a crashed broker when its session expires. kraftd fences
-//!   it as soon as its connections have closed, its port refuses new ones, and the other replicas of
-//!   its partitions are alive. It writes Kafka's records, only earlier, and a heartbeat undoes a
+//!   it as soon as its connections have closed, its port refuses new ones, and the other replicas
+//!   of its partitions are alive. It writes Kafka's records, only earlier, and a heartbeat undoes a
 //!   wrong fencing. By default, it spares the brokers of topics that allow unclean elections, and a
 //!   broker without which one replica would acknowledge writes alone.
 //! * **`shutdown_guard`.** Kafka grants each controlled shutdown. kraftd delays it while it would
@@ -39,8 +39,9 @@
 //!   long as the registered process sends heartbeats.
 //! * **`log_comparison`.** Kafka elects without looking at the logs. If its choice may lack
 //!   committed messages, kraftd keeps the partition offline while it queries the replicas. It
-//!   elects another replica only on proof that it has all messages of that choice and more, but then
-//!   also one outside of the ISR and the ELR, and also in a topic that forbids unclean elections.
+//!   elects another replica only on proof that it has all messages of that choice and more, but
+//!   then also one outside of the ISR and the ELR, and also in a topic that forbids unclean
+//!   elections.
 //! * **`sick_brokers`.** Kafka keeps a broker as a leader for as long as it sends heartbeats.
 //!   kraftd reports one whose disk hangs, or whose followers cannot reach it. With `failover`, it
 //!   moves that broker's leaders in clean elections, takes it out of ISRs, keeps a hung one fenced,
