@@ -86,10 +86,14 @@ impl World {
         self.shut_down(leader);
         self.until_leading(other);
 
-        // With ELR, a replica that has stopped cleanly needs no comparison.
+        // With ELR, a replica that has stopped cleanly needs no comparison. Without it, the held
+        // broker can have fetched a last message that was never acknowledged.
         self.shut_down(other);
         self.start_in_turn(&[other]);
-        self.until_leading(other);
+        let held_log = self.replica(successor).log.clone();
+        if self.config.cluster.has_elr || self.replica(other).log.starts_with(&held_log) {
+            self.until_leading(other);
+        }
     }
 
     /// The former leader has all messages of the held brokers, and usually no more.

@@ -19,7 +19,7 @@ fn stop_does_not_count_on_a_held_broker() {
     cluster.set(configs::BROKER, "", MIN_ISR, "1");
     assert!(cluster.brief(question(&[1])).starts_with("no "));
     cluster.facts.quorum.broker_notes.clear();
-    assert_eq!(cluster.brief(question(&[1])), "yes []");
+    assert_eq!(cluster.brief(question(&[1])), "yes noReserve []");
 }
 
 #[test]
