@@ -398,7 +398,9 @@ impl Judge {
     ) -> bool {
         let can_notice = |at: &usize| matches!(steps[*at].action, Action::Crash | Action::Failover);
         let chances: u32 = (0..steps.len()).filter(can_notice).map(|at| 1 << at).sum();
-        let has_crash = steps.iter().any(|it| it.action == Action::Crash);
+        // Once a host has booted again, its port refuses connections as after a crash.
+        let is_crash = |step: &Step| matches!(step.action, Action::Crash | Action::LosePower);
+        let has_crash = steps.iter().any(is_crash);
         (1..=chances)
             .filter(|it| has_crash && it & !chances == 0)
             .any(|noticed| {

@@ -233,6 +233,18 @@ fn crashed_broker_is_not_fenced_before_a_host_that_died_earlier() {
     }
 }
 
+/// The host of broker 1 has booted again, but its old session has not expired yet.
+#[test]
+fn early_fencing_after_a_reboot_is_a_listed_exception() {
+    let reboot = [(LosePower, 1), (StartWithoutTail, 1), (Failover, 0)];
+    let scene = [&reboot[..], &[(Silence, 2), LATER, (Silence, 1)]].concat();
+    let [_, (.., verdict)] = fates_with(3, 2, false, &scene);
+    assert_eq!(
+        verdict,
+        Verdict::Excepted(Harm::LaterLeader, Exception::EarlierFencing)
+    );
+}
+
 /// Broker 2 has the newest leader epoch, but none of its records.
 #[test]
 fn only_an_epoch_with_a_record_counts() {
