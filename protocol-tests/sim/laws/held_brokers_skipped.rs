@@ -1,5 +1,6 @@
-//! No held broker is elected, and none loses its leadership or is fenced while it runs. While a held
-//! broker is in the ISR or the ELR, a replica outside of both leads only with all its messages.
+//! No held broker is elected, and none loses its leadership or is fenced while it runs. While a
+//! held broker is in the ISR or the ELR, a replica outside of both leads only with all its
+//! messages.
 //!
 //! The models in `controller/` know no holds, so this law replaces them once a script holds a
 //! broker. `messages_never_lost` still applies.

@@ -25,8 +25,8 @@ const PROVEN_LOSS_ADVICE: &str = "To keep that metadata, stop all nodes, and reb
     list of voters with `kraftd quorum`. If it is `kraftd observe`, first copy its directory, \
     which it deletes at its stop unless it has --dir.";
 
-const DORMANT_PROOF_ADVICE: &str = "If such a node returns with its log directory, the leader holds \
-    it again. To keep that metadata or to give it up, see docs/recovery.md#held-replicas.";
+const DORMANT_PROOF_ADVICE: &str = "If such a node returns with its log directory, the leader \
+    holds it again. To keep that metadata or to give it up, see docs/recovery.md#held-replicas.";
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
 pub fn describe_online_counts(image: &Image) -> String {

@@ -174,7 +174,7 @@ impl LeaderContext<'_> {
         }
     }
 
-    /// Delays the response to a held broker, which would otherwise fetch hundreds of times a second.
+    /// Delays the response, or a held broker would fetch hundreds of times a second.
     fn hold_fetch(&mut self, mut fetch: PendingFetch, loss: ProvenLoss, step: &mut Step) {
         fetch.held_for = Some(loss);
 

@@ -22,7 +22,7 @@ pub(super) struct PendingFetch {
     /// The listener that received the fetch. The response names the leader's endpoint on it.
     pub(super) listener: Arc<str>,
     pub(super) request: FetchRequest,
-    /// Set if the fetch only waits for an empty response, because its replica is held for this proof.
+    /// Set if the fetch only waits for an empty response, because this proof holds its replica.
     pub(super) held_for: Option<ProvenLoss>,
 }
 

@@ -81,7 +81,7 @@ impl Safeguards {
         }
 
         // Enabling ELR erases nothing yet. But an offline partition then has no last known leader,
-        // so under a Java successor, another crash of Kafka's choice would leave it without a claim.
+        // so under a Java successor, another crash of Kafka's choice would leave it no claim.
         let image_after = view.image_after(records);
         if levels::elr_enabled(&image_after) != levels::elr_enabled(view.image) {
             return claims;

@@ -502,7 +502,8 @@ impl LogComparisons {
     }
 
     /// The replica whose claim must outlast the wait, if the election of `found` waits for a log
-    /// comparison, and neither for a replaced disk nor for a held broker. Usually Kafka would have elected that replica by now.
+    /// comparison, and neither for a replaced disk nor for a held broker. Usually Kafka would have
+    /// elected that replica by now.
     pub(super) fn deferred_choice(
         &self,
         comparator: &LogComparator<'_>,
