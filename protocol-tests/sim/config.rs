@@ -329,6 +329,11 @@ impl Config {
             // Kafka's default, because a fetch waits for its usual half second.
             self.cluster.session_ms = 9_000;
         }
+        if edge == Edge::HeldBrokers {
+            // The response that ends a hold waits for a write, and `fetches_served` would take a
+            // snapshot that is completed meanwhile for the one that the response must name.
+            self.snapshots.bytes_between_snapshots = u64::MAX;
+        }
         if edge == Edge::LateElr {
             self.cluster.has_elr = false;
         }

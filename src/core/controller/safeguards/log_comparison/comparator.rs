@@ -85,7 +85,7 @@ impl<'a> LogComparator<'a> {
     ) -> bool {
         // Another member of the ISR or the ELR may have returned, and replaces a held broker.
         if self.is_held(old) {
-            return false;
+            return old == new;
         }
 
         let is_on_hold = |id| self.refused_new_directory(found, id).is_some();

@@ -278,8 +278,10 @@ impl LogComparisons {
             view.now.instant.plus_ms(comparator.base_wait_ms)
         };
 
-        let previous = self.waiting.remove(&deferred.key);
-        let previous = previous.filter(|previous| previous.leader_epoch == deferred.leader_epoch);
+        // A broker may have returned, so a paused comparison starts again at once.
+        let previous = self.waiting.remove(&deferred.key).filter(|previous| {
+            previous.leader_epoch == deferred.leader_epoch && previous.repeats_at.is_none()
+        });
         let mut election = match previous {
             // Keep the replica that Kafka would have elected first while it runs, since it would be
             // the leader by now.

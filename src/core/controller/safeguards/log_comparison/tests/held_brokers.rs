@@ -3,7 +3,7 @@
 use super::late_hosts::{TOPIC, WITH_ELR, WITHOUT_ELR};
 use super::{Brokers, DENYING, answering, with_logs_up_to};
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use crate::controller::tests::{World, reply};
+use crate::controller::tests::{World, dir, reply};
 use crate::keys::{self, BROKER, COMPARE_MS, MIN_ISR, PROTECTIONS, SHUTDOWN_GUARD};
 use crate::types::log_end::ANY_LEADER_EPOCH;
 use crate::types::{NodeId, NoteKind};
@@ -128,6 +128,19 @@ fn old_answer_of_the_held_broker_proves_nothing() {
     assert_eq!(world.led_by(-1), 5);
     world.run_until_led(140, &ALL, EQUAL_LOGS);
     assert_eq!(world.led_by(1), 5);
+}
+
+/// Each unfencing defers the election again, and must not move its deadline.
+#[test]
+fn repeated_deferrals_do_not_prolong_the_comparison_with_a_held_broker() {
+    let mut world = held_sole_member(WITH_ELR);
+    world.config(BROKER, "", COMPARE_MS, "5000");
+    world.broker(4, &[dir(4)]);
+    for second in 1..=6 {
+        world.fence(4);
+        world.run_until_led(second, &[2, 3, 4], EQUAL_LOGS);
+    }
+    assert_eq!(world.led_by(3), 5);
 }
 
 #[test]
