@@ -66,6 +66,10 @@ struct Waiting {
 
 /// The meaning of a received frame.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly all values are responses, and a box would cost each an allocation"
+)]
 pub(super) enum Received {
     /// The versions of the other side are known, so that requests can be sent.
     Open {
