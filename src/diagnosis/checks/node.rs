@@ -16,17 +16,19 @@ use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
 use crate::health::{self, LastApplied};
 
-/// The two ways to end the hold of a replica that has proven a loss of metadata.
-const PROVEN_LOSS_ADVICE: &str = "To keep that metadata, stop all nodes, and rebuild the quorum \
+/// The two ways to end the hold of a replica that has proven a loss of metadata. Both stop that
+/// node, so the warning about an observer's directory comes before them.
+const PROVEN_LOSS_ADVICE: &str = "If that node is `kraftd observe`, first copy its directory, \
+    which it deletes at its stop unless it has --dir. If it is a controller, first check its list \
+    of voters with `kraftd quorum`. To keep that metadata, stop all nodes, and rebuild the quorum \
     from that node's log directory: see docs/guide/emergencies.md#lost-majority. To give it up, \
     with the topics that only it has, stop that node, move its __cluster_metadata-0 away, and \
     start it: see docs/recovery.md#after-a-loss. A broker in this state may not finish a \
-    controlled shutdown, so you may have to kill it. If the node is a controller, first check its \
-    list of voters with `kraftd quorum`. If it is `kraftd observe`, first copy its directory, \
-    which it deletes at its stop unless it has --dir.";
+    controlled shutdown, so you may have to kill it.";
 
 const DORMANT_PROOF_ADVICE: &str = "If such a node returns with its log directory, the leader \
-    holds it again. To keep that metadata or to give it up, see docs/recovery.md#held-replicas.";
+    holds it again. A stopped broker may have that metadata too, and discards it when it starts. \
+    To keep that metadata or to give it up, see docs/recovery.md#after-a-loss.";
 
 /// Summarizes what is online, such as `2 of 3 brokers, 30 partitions online`.
 pub fn describe_online_counts(image: &Image) -> String {
