@@ -366,7 +366,7 @@ impl Quorum {
     pub(crate) fn request(&mut self, version: i16, request: controller::Request) -> Reply {
         match self.call(of_controller(version, request)) {
             Answer::Controller(reply) => reply.unwrap(),
-            Answer::Raft(response) => panic!("{response:?}"),
+            other => panic!("{other:?}"),
         }
     }
 
@@ -381,7 +381,7 @@ impl Quorum {
     pub(crate) fn ask_raft(&mut self, request: raft::Request) -> raft::Response {
         match self.call(of_raft(request)) {
             Answer::Raft(response) => response,
-            Answer::Controller(reply) => panic!("{reply:?}"),
+            other => panic!("{other:?}"),
         }
     }
 

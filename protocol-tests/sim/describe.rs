@@ -27,6 +27,7 @@ pub(crate) fn event(event: &Event) -> String {
             ticket, request, ..
         } => match *request.clone() {
             Request::Raft { listener, request }
+            | Request::ObserverFetch { listener, request }
             | Request::VoterChange {
                 listener, request, ..
             } => trace::input(&Input::Request {
@@ -61,6 +62,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
                 output(Output::Reply { ticket, response }) + &bytes
             }
             Answer::Controller(reply) => format!("reply t{} {}", ticket.0, cut(&reply)),
+            Answer::Download(download) => format!("reply t{} {}", ticket.0, cut(&download)),
         },
         Effect::Send { call, to, request } => output(Output::Send {
             call: *call,

@@ -9,11 +9,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use foldhash::HashMap;
 use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::node::{Answer, Effect, Event, Node, PublishedState};
 use kraftd_core::raft::Response;
-use kraftd_core::types::{Instant, Offset, Ticket};
+use kraftd_core::types::{Instant, Offset, ReplicaKey, Ticket};
 use kraftd_shell::client::Peers;
 use kraftd_shell::client::brokers::SafeguardClient;
 use kraftd_shell::net::kubernetes;
@@ -132,7 +133,7 @@ pub(super) struct Core {
     end: Option<End>,
     pub(super) live: Arc<Live>,
     pub(super) clock: Clock,
-    disk: Disk,
+    pub(super) disk: Disk,
     pub(super) peers: Arc<Peers>,
     brokers: SafeguardClient,
     leader_watch: LeaderWatch,
@@ -140,6 +141,8 @@ pub(super) struct Core {
     pub(super) leader_changed: Arc<AtomicU64>,
     /// When another node, or none, last replaced this one as the published leader.
     led_until: Option<Instant>,
+    /// A copy of the leader's confirmed voters, for the listeners.
+    pub(super) voters: Arc<ArcSwap<Vec<ReplicaKey>>>,
     pub(super) reporter: Reporter,
     /// The response channel of each request that still waits for its response.
     pending: HashMap<Ticket, oneshot::Sender<Answer>>,
@@ -161,6 +164,7 @@ impl Core {
             leader_watch: LeaderWatch::default(),
             leader_changed: Arc::new(AtomicU64::new(clock.now().instant.0)),
             led_until: None,
+            voters: Arc::default(),
             reporter: Reporter::new(clock.now()),
             pending: HashMap::default(),
             node,
@@ -220,24 +224,31 @@ impl Core {
         }
     }
 
-    /// Handles one group of ordinary requests and then the timers. Both can take some milliseconds,
-    /// so the urgent messages are handled before each. No timer then finds a broker or a voter
-    /// silent while its message waits in the inbox.
+    /// Handles one group of each lane that can wait, and then the timers. Each can take some
+    /// milliseconds, so the urgent messages are handled before each. No timer then finds a broker
+    /// or a voter silent while its message waits in the inbox.
     fn take_turn(&mut self, inbox: &mut Inbox<'_>) {
         self.handle_urgent(inbox);
-        self.handle_group(inbox, Lane::Ordinary);
-        self.handle_urgent(inbox);
+        for lane in [Lane::Status, Lane::Ordinary] {
+            if self.handle_group(inbox, lane) {
+                self.handle_urgent(inbox);
+            }
+        }
         if self.end.is_none() {
             self.run_timers();
         }
     }
 
+    /// Handles the messages of voters and brokers. A voter waits for one group of brokers at most.
     fn handle_urgent(&mut self, inbox: &mut Inbox<'_>) {
         for _ in 0..URGENT_GROUPS_MAX {
-            if !self.handle_group(inbox, Lane::Urgent) {
+            let had_voters = self.handle_group(inbox, Lane::Quorum);
+            let had_brokers = self.handle_group(inbox, Lane::Brokers);
+            if !had_voters && !had_brokers {
                 return;
             }
         }
+        self.handle_group(inbox, Lane::Quorum);
     }
 
     fn close(mut self, inbox: &mut Inbox<'_>) {
@@ -323,6 +334,12 @@ impl Core {
     }
 
     fn execute(&mut self) {
+        // This comes before the responses, so that the next fetch of a voter gets its share.
+        let voters = || self.node.raft().confirmed_voters();
+        if !voters().eq(self.voters.load().iter().copied()) {
+            self.voters.store(Arc::new(voters().collect()));
+        }
+
         let mut effects = std::mem::take(&mut self.effects);
         self.end = self.execute_until_end(&mut effects);
         self.effects = effects;

@@ -1,10 +1,10 @@
 //! Passes the requests of the listeners to the core.
 //!
 //! Requests in the channel are limited by permits (`queued.max.requests`); without a permit the
-//! listener has to wait. Each lane has its own, so that other requests cannot keep a heartbeat out.
-//! The core returns the permit when it handles the request, so fetches that wait for records do not
-//! block others. The server limits the requests that wait inside the core. Events need no permit:
-//! the core causes them itself.
+//! listener has to wait. Each lane has its own, and so have the fetches of observers, so that no
+//! crowd can keep a voter or a heartbeat out. The core returns the permit when it handles the
+//! request, so fetches that wait for records do not block others. The server limits the requests
+//! that wait inside the core. Events need no permit: the core causes them itself.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,9 +12,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use kraftd_core::node::{Answer, PublishedState, Request};
-use kraftd_core::types::{Instant, NodeId, Ticket};
+use kraftd_core::types::{Instant, NodeId, ReplicaKey, Ticket};
 use kraftd_shell::server::{self, core::Busy};
-use tokio::sync::{Semaphore, oneshot};
+use kraftd_shell::storage::threads::Downloads;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::clock::Clock;
 use super::core::{Core, CoreSender};
@@ -23,8 +24,9 @@ use super::message::Message;
 
 pub(super) struct CoreClient {
     sender: CoreSender,
-    /// The permits for queued requests, indexed by [`Lane`].
-    permits: [Arc<Semaphore>; 2],
+    permits: Permits,
+    voters: Arc<ArcSwap<Vec<ReplicaKey>>>,
+    downloads: Arc<Downloads>,
     tickets: AtomicU64,
     published: Arc<ArcSwap<PublishedState>>,
     leader_changed: Arc<AtomicU64>,
@@ -39,7 +41,9 @@ impl CoreClient {
     ) -> Self {
         Self {
             sender: core.sender.clone(),
-            permits: std::array::from_fn(|_| Arc::new(Semaphore::new(requests_max))),
+            permits: Permits::new(requests_max),
+            voters: Arc::clone(&core.voters),
+            downloads: core.disk.downloads(),
             tickets: AtomicU64::new(1),
             published,
             leader_changed: Arc::clone(&core.leader_changed),
@@ -50,8 +54,7 @@ impl CoreClient {
 
 impl server::core::Core for CoreClient {
     fn submit(&self, request: Box<Request>) -> Result<oneshot::Receiver<Answer>, Busy> {
-        let permits = &self.permits[Lane::of_request(&request) as usize];
-        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
+        let Some(permit) = self.permits.try_take(&request) else {
             return Err(Busy(request));
         };
 
@@ -71,6 +74,14 @@ impl server::core::Core for CoreClient {
         self.published.load_full()
     }
 
+    fn is_confirmed_voter(&self, replica: ReplicaKey) -> bool {
+        self.voters.load().contains(&replica)
+    }
+
+    fn downloads(&self) -> Option<&Downloads> {
+        Some(&self.downloads)
+    }
+
     fn since_leader_change(&self) -> Duration {
         let changed = Instant(self.leader_changed.load(Ordering::SeqCst));
         Duration::from_millis(self.clock.now().instant.since(changed))
@@ -78,5 +89,68 @@ impl server::core::Core for CoreClient {
 
     fn disconnected(&self, broker: NodeId) {
         self.sender.deliver(Message::Disconnected(broker));
+    }
+}
+
+/// The places in the core's queue.
+struct Permits {
+    /// Indexed by [`Lane`].
+    lanes: [Arc<Semaphore>; Lane::ALL.len()],
+    observer_fetches: Arc<Semaphore>,
+}
+
+impl Permits {
+    fn new(requests_max: usize) -> Self {
+        let new_permits = || Arc::new(Semaphore::new(requests_max));
+        Self {
+            lanes: Lane::ALL.map(|_| new_permits()),
+            observer_fetches: new_permits(),
+        }
+    }
+
+    fn try_take(&self, request: &Request) -> Option<OwnedSemaphorePermit> {
+        let permits = match request {
+            Request::ObserverFetch { .. } => &self.observer_fetches,
+            _ => &self.lanes[Lane::of_request(request) as usize],
+        };
+        Arc::clone(permits).try_acquire_owned().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kraftd_core::{controller, raft};
+
+    use super::*;
+
+    #[test]
+    fn no_kind_of_request_takes_the_places_of_another() {
+        let listener = || Arc::from("CONTROLLER");
+        let for_controller = |request| Request::Controller {
+            version: 0,
+            context: Box::default(),
+            request,
+        };
+        let kinds = [
+            for_controller(controller::Request::CreateTopics(Default::default())),
+            Request::Raft {
+                listener: listener(),
+                request: raft::Request::DescribeLocalStatus,
+            },
+            Request::ObserverFetch {
+                listener: listener(),
+                request: raft::Request::fetch_in_epoch_0(None),
+            },
+            for_controller(controller::Request::BrokerHeartbeat(Default::default())),
+            Request::Raft {
+                listener: listener(),
+                request: raft::Request::fetch_in_epoch_0(None),
+            },
+        ];
+
+        let permits = Permits::new(500);
+        let crowds =
+            kinds.map(|kind| Vec::from_iter(std::iter::from_fn(|| permits.try_take(&kind))));
+        assert_eq!(crowds.each_ref().map(Vec::len), [500; 5]);
     }
 }

@@ -1,35 +1,47 @@
 //! The order in which the core thread takes the messages of its channel.
 //!
 //! The voters replace a leader that is silent for half a second, and a broker without a heartbeat
-//! is fenced. So these messages pass the requests that can take long. Each lane keeps its order.
+//! is fenced. So these messages pass the requests that can take long, and the voters also pass the
+//! brokers, of which hundreds can return at once. Each lane keeps its order.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use kraftd_core::controller;
-use kraftd_core::node::Request;
+use kraftd_core::node::{Event, Request};
+use kraftd_core::{controller, raft};
 
 use super::message::Message;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// The quorum's messages, the signs of life of brokers, and the completions of the disk.
-    Urgent,
+    /// The messages of the voters, and the completions of the disk.
+    Quorum,
+    /// The signs of life of brokers. Heartbeats and fetches must stay in order with the end of
+    /// their connection, or a crashed broker would seem to run.
+    Brokers,
+    /// Descriptions of the quorum. Their cost grows with the brokers, but an operator needs them
+    /// most when other requests wait.
+    Status,
     /// All other requests.
     Ordinary,
 }
 
 impl Lane {
+    pub(super) const ALL: [Self; 4] = [Self::Quorum, Self::Brokers, Self::Status, Self::Ordinary];
+
     pub(super) const fn of_request(request: &Request) -> Self {
         match request {
-            // Raft requests include the fetches of brokers. Like heartbeats, these must stay in
-            // order with the end of their connection, or a crashed broker would seem to run.
-            Request::Raft { .. }
+            Request::Raft {
+                request: raft::Request::DescribeQuorum(_) | raft::Request::DescribeLocalStatus,
+                ..
+            } => Self::Status,
+            Request::Raft { .. } => Self::Quorum,
+            Request::ObserverFetch { .. }
             | Request::Controller {
                 request: controller::Request::BrokerHeartbeat(_),
                 ..
-            } => Self::Urgent,
+            } => Self::Brokers,
             Request::Controller { .. } | Request::VoterChange { .. } => Self::Ordinary,
         }
     }
@@ -37,7 +49,11 @@ impl Lane {
     fn of(message: &Message) -> Self {
         match message {
             Message::Request { request, .. } => Self::of_request(request),
-            Message::Disconnected(_) | Message::Event(_) => Self::Urgent,
+            Message::Disconnected(_)
+            | Message::Event(Event::Broker(_) | Event::BrokerAnswered(_) | Event::LogEnds(_)) => {
+                Self::Brokers
+            }
+            Message::Event(_) => Self::Quorum,
         }
     }
 }
@@ -46,7 +62,7 @@ impl Lane {
 pub(super) struct Inbox<'a> {
     channel: &'a Receiver<Message>,
     /// The messages that wait in each lane, indexed by [`Lane`].
-    lanes: [VecDeque<Message>; 2],
+    lanes: [VecDeque<Message>; Lane::ALL.len()],
 }
 
 impl<'a> Inbox<'a> {
@@ -57,7 +73,7 @@ impl<'a> Inbox<'a> {
         }
     }
 
-    /// Returns as soon as either lane has a message.
+    /// Returns as soon as any lane has a message.
     pub(super) fn wait(&mut self, timeout: Duration) -> Result<(), RecvTimeoutError> {
         if self.lanes.iter().all(VecDeque::is_empty) {
             let message = self.channel.recv_timeout(timeout)?;
@@ -68,7 +84,7 @@ impl<'a> Inbox<'a> {
 
     /// Takes the oldest message of this lane that has arrived so far.
     pub(super) fn take(&mut self, lane: Lane) -> Option<Message> {
-        // The other lane cannot grow without limit meanwhile: each request holds a permit.
+        // The other lanes cannot grow without limit meanwhile: each request holds a permit.
         while self.lanes[lane as usize].is_empty() {
             let message = self.channel.try_recv().ok()?;
             self.enqueue(message);
@@ -86,8 +102,6 @@ mod tests {
     use std::sync::Arc;
     use std::sync::mpsc::channel;
 
-    use kraftd_core::node::Event;
-    use kraftd_core::raft;
     use kraftd_core::types::{Instant, NodeId, Ticket};
     use tokio::sync::{Semaphore, oneshot};
 
@@ -115,6 +129,7 @@ mod tests {
         match message {
             Message::Request { request, .. } => match *request {
                 Request::Controller { request, .. } => request.name(),
+                Request::ObserverFetch { .. } => "fetch",
                 _ => "raft",
             },
             Message::Disconnected(_) => "disconnected",
@@ -123,30 +138,50 @@ mod tests {
     }
 
     #[test]
-    fn quorum_and_heartbeats_pass_other_requests_and_keep_their_order() {
+    fn voter_passes_a_crowd_and_each_lane_keeps_its_order() {
+        const CROWD: usize = 500;
+        let listener = || Arc::from("CONTROLLER");
+        let fetch = || raft::Request::fetch_in_epoch_0(None);
+
         let (sender, receiver) = channel();
-        for message in [
-            for_controller(controller::Request::AlterPartition(Default::default())),
-            for_controller(controller::Request::BrokerHeartbeat(Default::default())),
-            for_controller(controller::Request::CreateTopics(Default::default())),
-            message(Request::Raft {
-                listener: Arc::from("CONTROLLER"),
-                request: raft::Request::DescribeLocalStatus,
-            }),
-            Message::Disconnected(NodeId(1)),
-            Message::Event(Event::WakeUp),
-        ] {
-            sender.send(message).unwrap();
+        for _ in 0..CROWD {
+            for message in [
+                for_controller(controller::Request::AlterPartition(Default::default())),
+                message(Request::Raft {
+                    listener: listener(),
+                    request: raft::Request::DescribeLocalStatus,
+                }),
+                message(Request::ObserverFetch {
+                    listener: listener(),
+                    request: fetch(),
+                }),
+                for_controller(controller::Request::BrokerHeartbeat(Default::default())),
+                for_controller(controller::Request::CreateTopics(Default::default())),
+                Message::Disconnected(NodeId(1)),
+            ] {
+                sender.send(message).unwrap();
+            }
         }
+        let voter_fetch = Request::Raft {
+            listener: listener(),
+            request: fetch(),
+        };
+        sender.send(message(voter_fetch)).unwrap();
+        sender.send(Message::Event(Event::WakeUp)).unwrap();
 
         let mut inbox = Inbox::new(&receiver);
-        let urgent = Vec::from_iter(std::iter::from_fn(|| inbox.take(Lane::Urgent)).map(name));
-        assert_eq!(urgent, ["BrokerHeartbeat", "raft", "disconnected", "event"]);
-
-        // The channel is empty now, but the thread must not sleep.
-        assert_eq!(inbox.wait(Duration::ZERO), Ok(()));
-        let others = Vec::from_iter(std::iter::from_fn(|| inbox.take(Lane::Ordinary)).map(name));
-        assert_eq!(others, ["AlterPartition", "CreateTopics"]);
+        let expected = [
+            vec!["raft", "event"],
+            ["fetch", "BrokerHeartbeat", "disconnected"].repeat(CROWD),
+            ["raft"].repeat(CROWD),
+            ["AlterPartition", "CreateTopics"].repeat(CROWD),
+        ];
+        for (lane, expected) in Lane::ALL.into_iter().zip(expected) {
+            // The channel is soon empty, but the thread must not sleep.
+            assert_eq!(inbox.wait(Duration::ZERO), Ok(()));
+            let taken = Vec::from_iter(std::iter::from_fn(|| inbox.take(lane)).map(name));
+            assert_eq!(taken, expected, "{lane:?}");
+        }
         assert_eq!(inbox.wait(Duration::ZERO), Err(RecvTimeoutError::Timeout));
     }
 }

@@ -1,9 +1,10 @@
 //! Threads, channels, clock, signals and the order of start and stop.
 //!
-//! One core thread runs the node, two disk threads belong to `storage`, two tokio workers have the
-//! sockets, and one thread writes to stderr. A start handles signals first, then opens directories
-//! and listeners, loads the snapshot, and runs the core before the listeners accept connections. A
-//! stop hands over leadership, closes the disk, then the listeners.
+//! One core thread runs the node, two disk threads belong to `storage`, and one thread writes to
+//! stderr. Two tokio workers have the sockets, and pass handshakes and bulk work to two more each.
+//! A start handles signals first, then opens directories and listeners, loads the snapshot, and
+//! runs the core before the listeners accept connections. A stop hands over leadership, closes the
+//! disk, then the listeners.
 
 mod client;
 pub(crate) mod clock;

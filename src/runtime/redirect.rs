@@ -38,8 +38,7 @@ pub(super) fn run(
     tracing::info!("Redirecting brokers to node {successor} for {ms} ms before this pod ends");
     let mut receive = |ms| {
         inbox.wait(Duration::from_millis(ms)).ok()?;
-        let ordinary = inbox.take(Lane::Ordinary);
-        ordinary.or_else(|| inbox.take(Lane::Urgent))
+        Lane::ALL.into_iter().find_map(|lane| inbox.take(lane))
     };
     while let Some(message) = left_ms().and_then(&mut receive) {
         if let Message::Request { request, reply, .. } = message
@@ -60,7 +59,7 @@ fn respond(raft: &Raft, cluster_id: &str, successor: NodeId, request: &Request) 
             let error = ApiError::new(ErrorCode::NotController, text);
             return Some(Answer::Controller(Err(error)));
         }
-        Request::Raft {
+        Request::ObserverFetch {
             listener,
             request: raft::Request::Fetch(fetch),
         } => (listener, fetch),

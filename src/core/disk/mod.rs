@@ -17,9 +17,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::raft::{Boot, ControlRecord, QuorumState, RecoveryOptions, VoterNode};
+use crate::raft::{
+    Boot, ControlRecord, FetchSnapshotResponse, QuorumState, RaftError, RecoveryOptions, Response,
+    SnapshotSlice, VoterNode,
+};
 use crate::records::VersionedRecord;
-use crate::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
+use crate::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Timestamp, Token};
 
 /// A command to the disk. Its token is returned in the completion.
 #[derive(Clone, Debug)]
@@ -198,6 +201,31 @@ pub enum SnapshotChunk {
     },
     /// The file cannot be read; the sentence says why. Other snapshots may be readable.
     Failed(String),
+}
+
+impl SnapshotChunk {
+    /// Completes the response to a FetchSnapshot request for the bytes at `position`.
+    pub fn into_response(self, mut response: FetchSnapshotResponse, position: i64) -> Response {
+        match self {
+            Self::Bytes { size, bytes } => {
+                response.slice = Some(SnapshotSlice {
+                    size: size.cast_signed(),
+                    position,
+                    bytes,
+                });
+            }
+            Self::NotFound => response.error = RaftError::Partition(ErrorCode::SnapshotNotFound),
+            Self::OutOfRange => {
+                response.error = RaftError::Partition(ErrorCode::PositionOutOfRange);
+            }
+            // The replica repeats its request after a while.
+            Self::Failed(reason) => {
+                tracing::error!("Cannot serve a snapshot: {reason}");
+                response.error = RaftError::Partition(ErrorCode::KafkaStorageError);
+            }
+        }
+        Response::FetchSnapshot(response)
+    }
 }
 
 /// The content of the directory after recovery.

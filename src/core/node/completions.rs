@@ -46,12 +46,17 @@ impl Node {
             Completion::Read { token, batches } => {
                 self.handle_completed_read(now, token, batches, effects)
             }
-            Completion::SnapshotRead { token, chunk } => {
-                match self.disk.complete_snapshot_read(token, chunk) {
-                    Some(reply) => effects.push(reply),
-                    None => self.halt_for_unexpected_completion(token, effects),
+            Completion::SnapshotRead { token, chunk } => match self.disk.end_read(token) {
+                Some(ReadPurpose::Snapshot {
+                    ticket,
+                    response,
+                    position,
+                }) => {
+                    let answer = Answer::Raft(chunk.into_response(response, position));
+                    effects.push(Effect::Reply { ticket, answer });
                 }
-            }
+                _ => self.halt_for_unexpected_completion(token, effects),
+            },
 
             Completion::SnapshotWritten { stored, free_bytes } => {
                 self.snapshots.stored_files.free_bytes = free_bytes;
@@ -68,7 +73,11 @@ impl Node {
 
     /// Tells raft that a write is durable, and executes the outputs that waited for it.
     fn handle_durable_write(&mut self, now: Now, token: Token, effects: &mut Vec<Effect>) {
-        let Some((raft_token, waiting_outputs)) = self.disk.complete_write(token) else {
+        // Brokers cannot download uncommitted batches from the file, so a leader keeps them.
+        let high_watermark = self.metadata.high_watermark();
+        let kept_from = self.raft.is_leader().then_some(high_watermark);
+
+        let Some((raft_token, waiting_outputs)) = self.disk.complete_write(token, kept_from) else {
             return self.halt_for_unexpected_completion(token, effects);
         };
         self.drive_raft(now, Input::Written(raft_token), effects);

@@ -1,5 +1,7 @@
 //! The node: its state, its entry points, and the execution of raft's outputs.
 
+use std::collections::BTreeSet;
+
 use super::disk::{DiskQueue, ReadRange};
 use super::histories::{self, other_quorum_message, other_restore_message};
 use super::interface::{
@@ -39,6 +41,8 @@ pub struct Node {
     pub(super) settings: Settings,
     pub(super) metadata: Metadata,
     pub(super) disk: DiskQueue,
+    /// The tickets of each [`Request::ObserverFetch`] that raft has not responded to.
+    pub(super) observer_fetches: BTreeSet<Ticket>,
     pub(super) snapshots: Snapshots,
     pub(super) start_check: StartCheck,
     pub(super) registrar: Registrar,
@@ -121,6 +125,7 @@ impl Node {
             raft: parts.raft,
             settings: parts.settings,
             disk: DiskQueue::new(),
+            observer_fetches: BTreeSet::new(),
             snapshots: Snapshots::new(parts.snapshot_rules, parts.image_end, parts.stored_files),
             registrar: Registrar::new(parts.registration),
             activation: Activation {
@@ -286,6 +291,10 @@ impl Node {
                 return self.handle_controller_request(now, meta, request, effects);
             }
             Request::Raft { listener, request } => (listener, request),
+            Request::ObserverFetch { listener, request } => {
+                self.observer_fetches.insert(ticket);
+                (listener, request)
+            }
             Request::VoterChange {
                 listener,
                 context,
@@ -515,8 +524,7 @@ impl Node {
                         until,
                         max_bytes,
                     };
-                    self.disk
-                        .serve_fetch(ticket, response, range, &self.raft, effects);
+                    effects.push(self.serve_fetch(ticket, response, range));
                 }
                 Output::ServeSnapshot {
                     ticket,
@@ -525,8 +533,7 @@ impl Node {
                     max_bytes,
                 } => {
                     self.snapshots.note_fetch(now.instant);
-                    self.disk
-                        .serve_snapshot(ticket, response, position, max_bytes, effects);
+                    effects.push(self.serve_snapshot(ticket, response, position, max_bytes));
                 }
 
                 Output::Send { call, to, request } => {
@@ -597,6 +604,7 @@ impl Node {
         }
 
         self.audit.on_raft_response(ticket);
+        self.observer_fetches.remove(&ticket);
         let answer = Answer::Raft(response);
         effects.push(Effect::Reply { ticket, answer });
     }

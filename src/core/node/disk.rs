@@ -1,23 +1,13 @@
-//! Tracks the pending writes and reads of the disk, and supplies the data for Fetch and
-//! FetchSnapshot responses.
+//! Tracks the pending writes and reads of the disk, and keeps the newest batches in memory.
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-
 use super::interface::{Answer, Effect};
 use super::tail::LogTail;
-use crate::disk::{self, Command, SnapshotChunk};
-use crate::raft::{
-    FetchResponse, FetchSnapshotResponse, Output, Raft, RaftError, Response, SnapshotSlice, Write,
-};
+use crate::disk::{self, Command};
+use crate::raft::{FetchResponse, FetchSnapshotResponse, Output, Raft, Write};
 use crate::records::batch::BatchBuilder;
-use crate::types::{ErrorCode, Offset, Ticket, Token};
-
-/// The maximum number of pending disk reads, so that the core thread never blocks on a full disk
-/// queue. The connection limit does not bound the reads, because a peer can disconnect before its
-/// read completes.
-pub(super) const OPEN_READS_MAX: usize = 1_000;
+use crate::types::{Offset, Ticket, Token};
 
 /// With this many pending writes, the disk counts as having a backlog. That is long before its
 /// queue is full.
@@ -107,9 +97,9 @@ impl DiskQueue {
         purposes.any(|purpose| matches!(purpose, ReadPurpose::Replay { .. }))
     }
 
-    /// The batch that begins at `first`, if it is in memory.
-    pub(super) fn cached_batch(&self, first: Offset) -> Option<Bytes> {
-        self.tail.batch(first)
+    /// The newest batches of the log, which are in memory.
+    pub(super) const fn tail(&self) -> &LogTail {
+        &self.tail
     }
 
     /// Turns a write that raft has requested into a disk command, and tracks it until it is
@@ -187,11 +177,15 @@ impl DiskQueue {
     }
 
     /// Completes a write. Returns raft's token and the outputs that waited for it, or `None` if no
-    /// such write is open.
-    pub(super) fn complete_write(&mut self, token: Token) -> Option<(Token, Vec<Output>)> {
+    /// such write is open. The batches from the offset `kept_from` on stay in memory.
+    pub(super) fn complete_write(
+        &mut self,
+        token: Token,
+        kept_from: Option<Offset>,
+    ) -> Option<(Token, Vec<Output>)> {
         let write = self.open_writes.remove(&token)?;
         if let Some(end) = write.end {
-            self.tail.trim(end);
+            self.tail.trim(kept_from.map_or(end, |kept| kept.min(end)));
         }
         Some((write.raft_token, write.waiting_outputs))
     }
@@ -215,46 +209,8 @@ impl DiskQueue {
         self.open_reads.remove(&token)
     }
 
-    /// Completes a read of a snapshot. Returns the reply to its FetchSnapshot request, or `None` if
-    /// no such read is open.
-    pub(super) fn complete_snapshot_read(
-        &mut self,
-        token: Token,
-        chunk: SnapshotChunk,
-    ) -> Option<Effect> {
-        let Some(ReadPurpose::Snapshot {
-            ticket,
-            mut response,
-            position,
-        }) = self.open_reads.remove(&token)
-        else {
-            return None;
-        };
-
-        let partition_error = RaftError::Partition;
-        match chunk {
-            SnapshotChunk::Bytes { size, bytes } => {
-                response.slice = Some(SnapshotSlice {
-                    size: size.cast_signed(),
-                    position,
-                    bytes,
-                });
-            }
-            SnapshotChunk::NotFound => {
-                response.error = partition_error(ErrorCode::SnapshotNotFound)
-            }
-            SnapshotChunk::OutOfRange => {
-                response.error = partition_error(ErrorCode::PositionOutOfRange)
-            }
-            // The follower repeats its request after a while.
-            SnapshotChunk::Failed(reason) => {
-                tracing::error!("Cannot serve a snapshot: {reason}");
-                response.error = partition_error(ErrorCode::KafkaStorageError);
-            }
-        }
-
-        let answer = Answer::Raft(Response::FetchSnapshot(response));
-        Some(Effect::Reply { ticket, answer })
+    pub(super) fn open_read_count(&self) -> usize {
+        self.open_reads.len()
     }
 
     /// Responds to all fetches that wait for the disk, because this node no longer leads.
@@ -275,75 +231,13 @@ impl DiskQueue {
         }
     }
 
-    /// Completes a fetch response with records from memory, or starts a read of the disk for them.
-    pub(super) fn serve_fetch(
-        &mut self,
-        ticket: Ticket,
-        response: FetchResponse,
-        range: ReadRange,
-        raft: &Raft,
-        effects: &mut Vec<Effect>,
-    ) {
-        let records = self.tail.read(range.from, range.until, range.max_bytes);
-        let from = range.from;
-        if records.is_none() && self.open_reads.len() < OPEN_READS_MAX {
-            let purpose = ReadPurpose::Fetch {
-                ticket,
-                response,
-                from,
-            };
-            return self.submit_read(range, purpose, effects);
-        }
-
-        // With too many open reads, the response has no records, and the replica fetches again.
-        let records = records.unwrap_or_default();
-        let answer = Answer::Raft(raft.fetch_with(response, from, records));
-        effects.push(Effect::Reply { ticket, answer });
-    }
-
-    pub(super) fn submit_read(
-        &mut self,
-        range: ReadRange,
-        purpose: ReadPurpose,
-        effects: &mut Vec<Effect>,
-    ) {
-        let token = self.begin_read(purpose);
-        effects.push(Effect::Disk(Command::Read {
-            token,
+    /// Tracks a read of the log, and returns its command.
+    pub(super) fn read_log(&mut self, range: ReadRange, purpose: ReadPurpose) -> Effect {
+        Effect::Disk(Command::Read {
+            token: self.begin_read(purpose),
             from: range.from,
             until: range.until,
             max_bytes: range.max_bytes,
-        }));
-    }
-
-    /// Starts the read for a FetchSnapshot response, or rejects the request if too many reads are
-    /// open.
-    pub(super) fn serve_snapshot(
-        &mut self,
-        ticket: Ticket,
-        mut response: FetchSnapshotResponse,
-        position: i64,
-        max_bytes: usize,
-        effects: &mut Vec<Effect>,
-    ) {
-        if self.open_reads.len() >= OPEN_READS_MAX {
-            response.error = RaftError::Top(ErrorCode::BrokerNotAvailable);
-            let answer = Answer::Raft(Response::FetchSnapshot(response));
-            return effects.push(Effect::Reply { ticket, answer });
-        }
-
-        let id = response.id;
-        let purpose = ReadPurpose::Snapshot {
-            ticket,
-            response,
-            position,
-        };
-        let token = self.begin_read(purpose);
-        effects.push(Effect::Disk(Command::ReadSnapshot {
-            token,
-            id,
-            position,
-            max_bytes,
-        }));
+        })
     }
 }

@@ -78,6 +78,12 @@ pub enum Request {
         listener: Arc<str>,
         request: raft::Request,
     },
+    /// A Fetch or FetchSnapshot whose sender is not known as a voter. Hundreds of brokers can send
+    /// these at once, so the node leaves their large reads to the shell: see [`Answer::Download`].
+    ObserverFetch {
+        listener: Arc<str>,
+        request: raft::Request,
+    },
     /// AddRaftVoter or RemoveRaftVoter, with its origin for the audit log.
     VoterChange {
         listener: Arc<str>,
@@ -98,6 +104,28 @@ pub enum Request {
 pub enum Answer {
     Raft(raft::Response),
     Controller(Result<controller::Reply, ApiError>),
+    /// Only a [`Request::ObserverFetch`] can get this response.
+    Download(Box<Download>),
+}
+
+/// A response that still lacks its records or snapshot bytes. They never change, so the shell can
+/// send them straight from their file, at the pace of the receiver.
+#[derive(Clone, Debug)]
+pub enum Download {
+    /// The batches from the offset `from` up to `until`, which are committed and on the disk. There
+    /// may be none.
+    Log {
+        response: raft::FetchResponse,
+        from: Offset,
+        until: Offset,
+        /// The first batch is sent even if it is larger.
+        max_bytes: usize,
+    },
+    Snapshot {
+        response: raft::FetchSnapshotResponse,
+        position: i64,
+        max_bytes: usize,
+    },
 }
 
 /// A decoded response of another controller. Its values are unchecked.

@@ -28,6 +28,7 @@ mod completions;
 mod core;
 mod disk;
 mod elections;
+mod fetches;
 mod histories;
 mod interface;
 mod leader;
@@ -47,7 +48,7 @@ mod tests;
 pub use crate::raft::Loss;
 pub use core::Node;
 pub use interface::{
-    Answer, Effect, Event, FailedSnapshotLoad, NodeParts, PeerAnswer, PublishedState,
+    Answer, Download, Effect, Event, FailedSnapshotLoad, NodeParts, PeerAnswer, PublishedState,
     ReplayedSnapshot, Request,
 };
 pub use responses::validate;

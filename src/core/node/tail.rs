@@ -1,8 +1,9 @@
 //! A cache of the newest batches of the log, so that the fetches of followers rarely need a disk
 //! read.
 //!
-//! All batches that are not durable are here, because a read of the disk may not see them. The
-//! oldest durable batches are removed while the size limit is exceeded.
+//! All batches that are not durable are here, because a read of the disk may not see them. A leader
+//! also keeps those that are not committed. The oldest others are removed while the size limit is
+//! exceeded.
 
 use std::collections::VecDeque;
 
@@ -26,7 +27,7 @@ pub(crate) struct LogTail {
 }
 
 impl LogTail {
-    /// Creates an empty tail. Only batches that are not durable can make it exceed `bytes_max`.
+    /// Creates an empty tail. Only batches that it must keep can make it exceed `bytes_max`.
     pub(crate) const fn new(bytes_max: usize) -> Self {
         Self {
             entries: VecDeque::new(),
@@ -67,22 +68,38 @@ impl LogTail {
     }
 
     /// Evicts the oldest batches while the size limit is exceeded, but only batches that end at or
-    /// before `durable_end`.
-    pub(crate) fn trim(&mut self, durable_end: Offset) {
+    /// before `kept_from`.
+    pub(crate) fn trim(&mut self, kept_from: Offset) {
         while self.total_bytes > self.bytes_max
-            && let Some(entry) = self.entries.pop_front_if(|first| first.end <= durable_end)
+            && let Some(entry) = self.entries.pop_front_if(|first| first.end <= kept_from)
         {
             self.total_bytes -= entry.batch.len();
         }
+    }
+
+    /// Whether the record at `offset` is in memory.
+    pub(crate) fn contains(&self, offset: Offset) -> bool {
+        let ends = self.entries.front().zip(self.entries.back());
+        ends.is_some_and(|(first, last)| first.base_offset <= offset && offset < last.end)
+    }
+
+    /// Whether the batches from the one with the offset `from` on have more than `bytes_max` bytes.
+    pub(crate) fn exceeds(&self, from: Offset, bytes_max: usize) -> bool {
+        let mut total_bytes = 0;
+        let newest_first = self.entries.iter().rev();
+        newest_first
+            .take_while(|entry| entry.end > from)
+            .any(|entry| {
+                total_bytes += entry.batch.len();
+                total_bytes > bytes_max
+            })
     }
 
     /// Returns whole batches, beginning with the one that contains the offset `from`. They begin
     /// below `until` and fit into `bytes_max`, but the first batch may be larger. `None` if the
     /// offset `from` is not in memory.
     pub(crate) fn read(&self, from: Offset, until: Offset, bytes_max: usize) -> Option<Bytes> {
-        let is_in_memory =
-            self.entries.front()?.base_offset <= from && from < self.entries.back()?.end;
-        if !is_in_memory {
+        if !self.contains(from) {
             return None;
         }
 

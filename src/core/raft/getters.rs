@@ -174,6 +174,18 @@ impl Raft {
         Response::Fetch(response)
     }
 
+    /// The end of the records that are on this node's disk, exclusive.
+    pub fn durable_end(&self) -> Offset {
+        self.log.durable_end()
+    }
+
+    /// The processes whose fetches this leader counts as those of voters. There are none unless
+    /// this node leads.
+    pub fn confirmed_voters(&self) -> impl Iterator<Item = ReplicaKey> {
+        let voters = self.voters().iter();
+        voters.filter_map(|voter| self.leadership()?.confirmed_key(voter.key))
+    }
+
     /// The address of the leader, if this node is a follower and knows that address.
     pub fn leader_peer(&self) -> Option<Peer> {
         self.state().leader_peer()

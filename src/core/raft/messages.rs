@@ -88,6 +88,15 @@ impl VoteRequest {
 }
 
 impl Request {
+    /// The sender of a Fetch or FetchSnapshot; `None` for other requests.
+    pub const fn fetcher(&self) -> Option<ReplicaKey> {
+        match self {
+            Self::Fetch(fetch) => Some(fetch.replica),
+            Self::FetchSnapshot(fetch) => Some(fetch.replica),
+            _ => None,
+        }
+    }
+
     /// A status query that changes nothing even on a Java controller, because its epoch is
     /// outdated. That controller responds with its epoch and leader.
     pub const fn status_query_in_epoch_0(

@@ -1,50 +1,80 @@
 //! Keeps work that can take long away from the workers that serve the quorum: TLS handshakes, the
-//! checks of credentials, and queries to brokers.
+//! checks of credentials, queries to brokers, and large requests and responses.
 //!
 //! While one worker computes, the other one may sleep without watching the sockets. So one long
 //! step delays every fetch, and on a busy machine the followers replace their silent leader. The
 //! longest step is the first handshake of a process, in which AWS-LC seeds its random generator.
 
 use std::cell::RefCell;
+use std::thread::LocalKey;
 use std::{future, io, panic};
 
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{JoinError, JoinSet};
 
-const THREAD_NAME: &str = "kraftd-aside";
+/// A handle for the runtime to which one kind of work is moved. It is set only on the threads that
+/// serve the quorum.
+type Target = RefCell<Option<Handle>>;
 
 thread_local! {
-    /// The runtime to which costly work is moved. It is set only on the threads that serve the
-    /// quorum.
-    static ASIDE: RefCell<Option<Handle>> = const { RefCell::new(None) };
+    static ASIDE: Target = const { RefCell::new(None) };
+    /// Large requests and responses have threads of their own, so that they do not delay the
+    /// handshake of a voter either.
+    static BULK: Target = const { RefCell::new(None) };
 }
 
 /// The network threads of a node.
 pub struct Runtimes {
     pub quorum: Runtime,
     aside: Runtime,
+    bulk: Runtime,
 }
 
 impl Runtimes {
     pub fn start() -> io::Result<Self> {
         let build = |builder: &mut Builder| builder.worker_threads(2).enable_all().build();
-        let aside = build(Builder::new_multi_thread().thread_name(THREAD_NAME))?;
-        let handle = aside.handle().clone();
-        let mark = move || ASIDE.set(Some(handle.clone()));
+        let aside = build(Builder::new_multi_thread().thread_name("kraftd-aside"))?;
+        let bulk = build(Builder::new_multi_thread().thread_name("kraftd-bulk"))?;
+
+        let aside_handle = aside.handle().clone();
+        let bulk_handle = bulk.handle().clone();
+        let mark = move || {
+            ASIDE.set(Some(aside_handle.clone()));
+            BULK.set(Some(bulk_handle.clone()));
+        };
         let quorum = build(Builder::new_multi_thread().on_thread_start(mark))?;
-        Ok(Self { quorum, aside })
+        Ok(Self {
+            quorum,
+            aside,
+            bulk,
+        })
     }
 
     /// Stops the threads, without waiting for lookups of host names.
     pub fn stop(self) {
         self.quorum.shutdown_background();
         self.aside.shutdown_background();
+        self.bulk.shutdown_background();
     }
 }
 
 /// Runs `work` on other threads if this one serves the quorum. Dropping the future ends the work.
 pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
-    let Some(aside) = ASIDE.with_borrow(Clone::clone) else {
+    run_on(&ASIDE, work).await
+}
+
+/// Like [`run`], for a connection with large requests or responses.
+pub(crate) async fn run_bulk<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> T {
+    run_on(&BULK, work).await
+}
+
+async fn run_on<T: Send + 'static>(
+    target: &'static LocalKey<Target>,
+    work: impl Future<Output = T> + Send + 'static,
+) -> T {
+    let Some(aside) = target.with_borrow(Clone::clone) else {
         return Box::pin(work).await;
     };
 

@@ -27,6 +27,8 @@ pub(crate) struct Peer {
     pub(crate) client: ClientInfo,
     /// Counts this connection for its broker, from the first heartbeat or fetch on.
     pub(crate) link: Option<Link>,
+    /// Whether the last request was a Fetch or FetchSnapshot without the share of a voter.
+    pub(crate) fetches_as_observer: bool,
 }
 
 impl Peer {
@@ -45,6 +47,7 @@ impl Peer {
             login: None,
             client: ClientInfo::default(),
             link: None,
+            fetches_as_observer: false,
         }
     }
 

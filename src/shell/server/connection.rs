@@ -4,14 +4,14 @@
 //! first may be ahead of the second, within limits: at most [`IN_FLIGHT_MAX`] requests wait for
 //! their responses, a large response blocks the next request, and memory comes from the [`Budget`].
 
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Mutex;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, oneshot, watch};
@@ -22,6 +22,8 @@ use super::closing::Closing;
 use super::limits::budget::{
     Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
 };
+use super::sending::{self, ResponseFrame, Writer};
+use super::threads::{Threads, move_to};
 use crate::lock;
 use crate::wire::frame::{self, LENGTH_BYTES};
 
@@ -40,29 +42,6 @@ const LOGIN_TIME_MAX: Duration = Duration::from_secs(30);
 const BULK_TURN_MAX: Duration = Duration::from_millis(250);
 /// The idle timeout if `connections.max.idle.ms` sets none.
 const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
-
-/// A response that can be sent.
-#[derive(Debug)]
-pub(crate) struct ResponseFrame {
-    pub(crate) bytes: Bytes,
-    /// How long the client is throttled afterwards: nothing is read from it.
-    pub(crate) mute_ms: u32,
-    /// The memory for this response beyond what its request has reserved.
-    pub(crate) memory: Reservation,
-    /// If set, the connection is closed after this response, for this reason.
-    pub(crate) then_close: Option<String>,
-}
-
-impl From<Bytes> for ResponseFrame {
-    fn from(bytes: Bytes) -> Self {
-        Self {
-            bytes,
-            mute_ms: 0,
-            memory: Reservation::default(),
-            then_close: None,
-        }
-    }
-}
 
 pub(crate) type PendingResponse =
     Pin<Box<dyn Future<Output = Result<ResponseFrame, Closing>> + Send>>;
@@ -111,6 +90,7 @@ pub(crate) struct ConnectionLimits {
     /// The longest time from the first byte of a frame to the last, in both directions.
     pub(crate) frame_time_max: Duration,
     pub(crate) budget: Budget,
+    pub(crate) downloads: Budget,
 }
 
 /// The state that the request loop and the response loop of a connection share.
@@ -124,7 +104,7 @@ struct Pipeline {
 /// A request whose response is to be sent.
 struct Started<'a> {
     response: PendingResponse,
-    _memory: Reservation,
+    memory: Reservation,
     _slot: Option<SemaphorePermit<'a>>,
     _bulk_turn: Option<oneshot::Sender<()>>,
 }
@@ -142,13 +122,12 @@ fn limit_bulk_turn(turn: OwnedSemaphorePermit) -> oneshot::Sender<()> {
 /// Serves a connection until it ends. The client still gets the responses to its earlier requests,
 /// also when `stop` becomes true; the caller limits how long that may take.
 pub(crate) async fn serve<S: Service>(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    (reader, mut writer): (impl AsyncRead + Unpin, impl Writer),
     service: &S,
     limits: &ConnectionLimits,
     peer: &mut Peer,
     stop: watch::Receiver<bool>,
 ) -> Closing {
-    let (reader, mut writer) = tokio::io::split(stream);
     let pipeline = Pipeline {
         slots: Semaphore::new(IN_FLIGHT_MAX as usize),
         resume_at: Mutex::new(Instant::now()),
@@ -290,6 +269,9 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             deadline,
         };
         let frame = self.frame(&mut incoming).await?;
+        if frame.len() > FREE_BYTES {
+            move_to(Threads::Bulk).await;
+        }
         let (cost, request) = self.service.check(self.peer, frame)?;
 
         incoming.grow(cost.bytes).await.map_err(|_| {
@@ -489,6 +471,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         }
         let mut working = None;
         if let Some(work) = cost.work {
+            move_to(Threads::Bulk).await;
             working = Some(self.wait_for_turn(work, &memory).await?);
         }
 
@@ -503,11 +486,20 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         };
         drop(working);
 
+        // The connection stays where its response is sent, because its next request is alike.
+        let is_bulk = cost.work.is_some() || self.peer.fetches_as_observer;
+        move_to(if is_bulk {
+            Threads::Bulk
+        } else {
+            Threads::Quorum
+        })
+        .await;
+
         self.blocks_next = cost.blocks_next;
         // Without a receiver the connection has ended.
         let _ = self.responses.send(Started {
             response,
-            _memory: memory,
+            memory,
             _slot: slot,
             _bulk_turn: bulk_turn,
         });
@@ -541,44 +533,16 @@ async fn next_started<'a>(started: &mut UnboundedReceiver<Started<'a>>) -> Optio
 
 /// Sends the responses in order.
 async fn send_responses(
-    writer: &mut (impl AsyncWrite + Unpin),
+    writer: &mut impl Writer,
     mut started: UnboundedReceiver<Started<'_>>,
     limits: &ConnectionLimits,
     pipeline: &Pipeline,
 ) -> Result<(), Closing> {
     while let Some(mut request) = next_started(&mut started).await {
-        let response = request.response.as_mut().await?;
-        let write = async {
-            writer.write_all(&response.bytes).await?;
-            // A TLS stream may hold back what it has encrypted.
-            writer.flush().await
-        };
-        let late = async {
-            let stall = limits.budget.stall(Stalled::Response);
-            let deadline = Instant::now() + limits.frame_time_max;
-            wait_for(pending(), deadline, Some(&stall)).await
-        };
+        let mut response = request.response.as_mut().await?;
+        sending::send(writer, &mut response, &request.memory, limits).await?;
+        drop((response.memory, response.voter_share));
 
-        // Most writes complete at once, and never take the lock of the stalls.
-        let written = tokio::select! {
-            biased;
-            written = write => Ok(written),
-            late = late => late,
-        };
-        match written {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => return Err(Closing::Quiet(error.to_string())),
-            Err(WaitError::TimedOut) => return Err(quiet("the peer is not reading its responses")),
-            Err(WaitError::Evicted) => {
-                return Err(Closing::Garbage(format!(
-                    "the peer is not reading a response of {} bytes, and other connections need \
-                     memory (queued.max.request.bytes)",
-                    response.bytes.len()
-                )));
-            }
-        }
-
-        drop(response.memory);
         if let Some(reason) = response.then_close {
             return Err(Closing::Garbage(reason));
         }

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use kraftd_core::node::{Answer, PublishedState, Request};
-use kraftd_core::types::NodeId;
+use kraftd_core::types::{NodeId, ReplicaKey};
 use tokio::sync::oneshot;
+
+use crate::storage::threads::Downloads;
 
 /// The error for a full queue of the core. It gives the request back to the caller.
 #[derive(Debug)]
@@ -22,6 +24,16 @@ pub trait Core: Send + Sync + 'static {
 
     /// The committed metadata and the state of this node.
     fn published(&self) -> Arc<PublishedState>;
+
+    /// Whether this node leads, and counts the fetches of `replica` as those of a voter.
+    fn is_confirmed_voter(&self, _replica: ReplicaKey) -> bool {
+        false
+    }
+
+    /// The files for an [`Answer::Download`]. A core without files never gives that answer.
+    fn downloads(&self) -> Option<&Downloads> {
+        None
+    }
 
     /// The time since [`PublishedState::leader`] last changed, or since the start.
     fn since_leader_change(&self) -> Duration {

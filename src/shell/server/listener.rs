@@ -20,6 +20,7 @@ use super::limits::{Admission, Limits, ListenerLimits, Rate, Slot, Slots};
 use super::login::LoginState;
 use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;
+use super::threads;
 use crate::config;
 use crate::net::{Stream, Tls};
 
@@ -246,14 +247,14 @@ fn start<S: Service>(
     let sasl = bound.security.sasl.as_ref();
     peer.login = sasl.map(|sasl| Box::new(LoginState::new(Arc::clone(sasl))));
     let open = OpenCount::new(Arc::clone(&shared.stats));
-    tasks.spawn(serve_connection(
+    tasks.spawn(threads::run(serve_connection(
         Arc::clone(shared),
         stream,
         bound.security.tls.clone(),
         peer,
         stop.clone(),
         (admission, open),
-    ));
+    )));
 }
 
 async fn serve_connection<S: Service>(
@@ -272,7 +273,16 @@ async fn serve_connection<S: Service>(
     let closing = match handshake(stream, tls, &mut peer, stop.clone()).await {
         Ok(stream) => {
             let limits = &shared.connection_limits;
-            let closing = connection::serve(stream, &shared.service, limits, &mut peer, stop).await;
+            let service = &shared.service;
+            let closing = match stream {
+                Stream::Plain(mut socket) => {
+                    connection::serve(socket.split(), service, limits, &mut peer, stop).await
+                }
+                encrypted => {
+                    let halves = tokio::io::split(encrypted);
+                    connection::serve(halves, service, limits, &mut peer, stop).await
+                }
+            };
             if peer.is_logging_in() {
                 stage = Stage::Login;
             }
@@ -463,6 +473,7 @@ pub(super) mod tests {
         let shared = Arc::new(Shared {
             service: Echo,
             connection_limits: ConnectionLimits {
+                downloads: Budget::for_downloads(),
                 frame_bytes_max: 100 << 20,
                 idle_max: None,
                 frame_time_max: Duration::from_secs(60),

@@ -20,8 +20,10 @@ mod login;
 pub mod metrics;
 pub mod refusals;
 pub mod security;
+mod sending;
 #[cfg(test)]
 mod tests;
+mod threads;
 
 use std::collections::HashMap;
 use std::io;
@@ -42,6 +44,7 @@ pub use self::dispatch::log_levels::LogLevels;
 use self::limits::Limits;
 use self::limits::budget::Budget;
 use self::limits::dynamic_limits::DynamicLimits;
+use self::limits::voters::VoterShares;
 use self::listener::{BoundListener, Shared};
 use self::security::Security;
 use crate::config;
@@ -166,6 +169,8 @@ impl Listening {
                 settings,
                 levels,
                 budget: connection_limits.budget.clone(),
+                downloads: connection_limits.downloads.clone(),
+                voter_shares: VoterShares::default(),
             },
             connection_limits,
             limits: Arc::new(limits),
@@ -225,6 +230,7 @@ fn connection_limits(sockets: &config::Sockets) -> ConnectionLimits {
         idle_max,
         frame_time_max: idle_max.map_or(FRAME_TIME_MAX, |idle| idle.min(FRAME_TIME_MAX)),
         budget: Budget::new(sockets.queued_request_bytes_max, frame_bytes_max),
+        downloads: Budget::for_downloads(),
     }
 }
 

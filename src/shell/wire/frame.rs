@@ -124,8 +124,13 @@ pub(crate) fn begin_response(correlation_id: i32, flexible: bool) -> BytesMut {
 }
 
 /// Writes the length into the space that [`begin_response`] left.
-pub(crate) fn finish_response(mut frame: BytesMut) -> Bytes {
-    let length = i32::try_from(frame.len() - LENGTH_BYTES)
+pub(crate) fn finish_response(frame: BytesMut) -> Bytes {
+    finish_start(frame, 0)
+}
+
+/// Like [`finish_response`], for the start of a frame that has `further_bytes` more.
+pub(crate) fn finish_start(mut frame: BytesMut, further_bytes: usize) -> Bytes {
+    let length = i32::try_from(frame.len() - LENGTH_BYTES + further_bytes)
         .expect("responses are made of limited parts and stay below 2 GiB");
     frame[..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     frame.freeze()

@@ -2,18 +2,16 @@
 
 use std::cell::RefCell;
 
-use bytes::BytesMut;
+use anyhow::Context as _;
+use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use kraftd_core::controller::Reply;
 use kraftd_core::node::Answer;
 use kraftd_core::raft::{FetchResponse, Response};
+use kraftd_core::records::wire::put_uvarint;
 
 use super::raft::responses as raft;
 use super::raft::voters;
-
-/// The most bytes of records in a fetch response whose encoding is reused. With more, the copy
-/// takes longer than the encoding.
-const SHARED_RECORD_BYTES_MAX: usize = 16 << 10;
 
 /// A response to a fetch, with its body.
 struct Encoded {
@@ -24,7 +22,7 @@ struct Encoded {
 
 thread_local! {
     /// The last two encoded fetch responses. A commit sends the same response to all brokers, and
-    /// during an upgrade they use two versions.
+    /// during an upgrade they use two versions. Large records are never part of an encoding.
     static FETCHED: RefCell<[Option<Encoded>; 2]> = const { RefCell::new([None, None]) };
 }
 
@@ -34,7 +32,36 @@ pub(crate) fn encode(answer: Answer, version: i16, out: &mut BytesMut) -> anyhow
         Answer::Raft(response) => encode_raft(response, version, out),
         Answer::Controller(Ok(reply)) => encode_reply(reply, version, out),
         Answer::Controller(Err(error)) => anyhow::bail!("a rejection has no body: {error:?}"),
+        Answer::Download(download) => anyhow::bail!("a download is not opened: {download:?}"),
     }
+}
+
+/// Appends the body of a Fetch or FetchSnapshot response up to its records or snapshot bytes, which
+/// are `payload_bytes` long. Returns the rest of the body, which follows them.
+pub(crate) fn encode_around_payload(
+    mut response: Response,
+    payload_bytes: usize,
+    version: i16,
+    out: &mut BytesMut,
+) -> anyhow::Result<Bytes> {
+    // The codec knows where the payload belongs: two bodies with payloads of different lengths
+    // first differ in the byte that has the length.
+    let mut body_with = |payload: &'static [u8]| {
+        *response.payload_mut().context("it has no payload")? = payload.into();
+        let mut body = BytesMut::new();
+        encode_raft(response.clone(), version, &mut body).map(|()| body.freeze())
+    };
+    let without = body_with(&[])?;
+    let with_one_byte = body_with(&[0])?;
+    let place = std::iter::zip(&without, &with_one_byte).position(|(a, b)| a != b);
+    let place = place.context("its payload is not encoded")?;
+
+    // Each version that can name the metadata partition has compact lengths.
+    let mut length = Vec::new();
+    put_uvarint(&mut length, u32::try_from(payload_bytes + 1)?);
+    out.extend_from_slice(&without[..place]);
+    out.extend_from_slice(&length);
+    Ok(without.slice(place + 1..))
 }
 
 fn encode_raft(response: Response, version: i16, out: &mut BytesMut) -> anyhow::Result<()> {
@@ -60,10 +87,6 @@ fn encode_fetch(
     version: i16,
     out: &mut BytesMut,
 ) -> anyhow::Result<()> {
-    if response.records.len() > SHARED_RECORD_BYTES_MAX {
-        return raft::fetch(&response, version).encode(out, version);
-    }
-
     FETCHED.with_borrow_mut(|newest_first| {
         let mut known = newest_first.iter().flatten();
         if let Some(same) = known.find(|old| old.version == version && old.response == response) {

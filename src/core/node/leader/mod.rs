@@ -27,7 +27,7 @@ use crate::controller::{
     View, works,
 };
 use crate::disk::Completion;
-use crate::raft::{self, Input};
+use crate::raft::Input;
 use crate::records::VersionedRecord;
 use crate::types::log_end::LogAnswer;
 use crate::types::{ApiError, BrokerNote, ErrorCode, Instant, NodeId, Now, PortState, Ticket};
@@ -78,13 +78,10 @@ impl Node {
                 is_small && self.uncommitted_bytes() == Some(0)
             }
             // The fetch of a voter is not routine, because it can commit many records.
-            super::Request::Raft {
-                request: raft::Request::Fetch(fetch),
-                ..
-            } => {
+            super::Request::ObserverFetch { request, .. } => {
+                let sender = request.fetcher().map(|replica| replica.id);
                 let mut voters = self.raft.voters().iter();
-                self.leader_stage.is_active()
-                    && voters.all(|voter| voter.key.id != fetch.replica.id)
+                self.leader_stage.is_active() && voters.all(|voter| Some(voter.key.id) != sender)
             }
             _ => false,
         }

@@ -149,7 +149,7 @@ impl Node {
             .replayed_end()
             .plus(self.settings.changes_per_step as i64);
         while !self.metadata.has_replayed_all_committed()
-            && let Some(batch) = self.disk.cached_batch(self.metadata.working().end())
+            && let Some(batch) = self.disk.tail().batch(self.metadata.working().end())
         {
             if self.replayed_end() >= pause_offset {
                 self.is_replay_paused = true;
@@ -172,7 +172,8 @@ impl Node {
             self.activate_if_ready(now, effects);
         } else if self
             .disk
-            .cached_batch(self.metadata.working().end())
+            .tail()
+            .batch(self.metadata.working().end())
             .is_none()
         {
             let from = self.metadata.working().end();
@@ -181,8 +182,7 @@ impl Node {
                 until: self.metadata.high_watermark(),
                 max_bytes: REPLAY_BYTES_MAX,
             };
-            self.disk
-                .submit_read(range, ReadPurpose::Replay { from }, effects);
+            effects.push(self.disk.read_log(range, ReadPurpose::Replay { from }));
         }
     }
 

@@ -155,7 +155,7 @@ impl CheckedImage {
             until: log_end,
             max_bytes: READ_BYTES_MAX,
         };
-        disk.submit_read(range, ReadPurpose::StartCheck, effects);
+        effects.push(disk.read_log(range, ReadPurpose::StartCheck));
     }
 
     fn replay(&mut self, mut batches: Bytes) -> Result<(), (Offset, String)> {

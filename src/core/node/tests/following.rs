@@ -113,7 +113,7 @@ fn truncated_batches_leave_memory_and_log_size() {
         write: Write::Truncate { end: from },
         then: Vec::new(),
     });
-    assert!(bench.node.disk.cached_batch(from).is_none());
+    assert!(bench.node.disk.tail().batch(from).is_none());
     let mut other = BatchBuilder::data(from, Epoch(5), Timestamp(1));
     let record = Record::from(crate::records::NoOpRecord::default());
     other.push_record(&record.at(0)).unwrap();

@@ -45,8 +45,8 @@ fn open_reads_of_the_disk_are_limited() {
     for ticket in 1..=2_000 {
         bench.fetch(Ticket(1_000 + ticket), 0, Offset::ZERO);
     }
-    assert_eq!(bench.pending.len(), disk::OPEN_READS_MAX);
-    assert_eq!(bench.replies.len(), 2_000 - disk::OPEN_READS_MAX);
+    assert_eq!(bench.pending.len(), fetches::OPEN_READS_MAX);
+    assert_eq!(bench.replies.len(), 2_000 - fetches::OPEN_READS_MAX);
     bench.settle();
     assert_eq!(bench.replies.len(), 2_000);
 }

@@ -12,6 +12,7 @@ mod leading;
 mod limits;
 mod linger;
 mod loading;
+mod observers;
 mod propagation;
 mod replies;
 mod routine;

@@ -17,6 +17,7 @@
 
 use super::LeaderContext;
 use super::claims::StaticVoterClaim;
+use super::state::Leader;
 use crate::raft::messages::{RaftError, SimpleResponse};
 use crate::raft::output::PeerName;
 use crate::raft::step::Step;
@@ -24,6 +25,22 @@ use crate::types::{ErrorCode, Instant, NodeId, ReplicaKey};
 
 /// If a voter's address has not responded for this long, its fetches count without a confirmation.
 const UNREACHABLE_AFTER_MS: u64 = 1_000;
+
+impl Leader {
+    /// The id and directory id with which `voter` fetches. `None` if it is a static voter whose
+    /// process is not confirmed.
+    pub(in crate::raft) fn confirmed_key(&self, voter: ReplicaKey) -> Option<ReplicaKey> {
+        if !voter.directory.is_nil() {
+            return Some(voter);
+        }
+
+        let claim = self.directory_claims.by_voter.get(&voter.id)?;
+        claim.is_trusted().then_some(ReplicaKey {
+            id: voter.id,
+            directory: claim.directory,
+        })
+    }
+}
 
 impl LeaderContext<'_> {
     /// The node at the address of `voter` has accepted BeginQuorumEpoch.

@@ -56,18 +56,12 @@ impl Response {
         }
     }
 
-    /// Frees the memory of the records, or of all but the first `kept_max` bytes of a snapshot. The
-    /// replica then fetches the rest again.
-    pub fn drop_payload(&mut self, kept_max: usize) {
+    /// The place of the fetched records or snapshot bytes, if this response has one.
+    pub fn payload_mut(&mut self) -> Option<&mut Bytes> {
         match self {
-            Self::Fetch(fetch) => fetch.records = Bytes::new(),
-            Self::FetchSnapshot(FetchSnapshotResponse {
-                slice: Some(slice), ..
-            }) => {
-                let kept = slice.bytes.len().min(kept_max);
-                slice.bytes = Bytes::copy_from_slice(&slice.bytes[..kept]);
-            }
-            _ => {}
+            Self::Fetch(fetch) => Some(&mut fetch.records),
+            Self::FetchSnapshot(fetch) => fetch.slice.as_mut().map(|slice| &mut slice.bytes),
+            _ => None,
         }
     }
 }

@@ -22,6 +22,7 @@ use super::closing::Closing;
 use super::connection::{Cost, Response, Service};
 use super::core::{Core, Request};
 use super::limits::budget::{Budget, FREE_BYTES, HeavyWork};
+use super::limits::voters::VoterShares;
 use super::links::Links;
 use super::login;
 use crate::wire::api_table::{self, Api};
@@ -37,6 +38,7 @@ const BULK_BYTES: usize = 512 << 10;
 
 mod api_versions;
 mod describe_cluster;
+mod fetches;
 pub(super) mod log_levels;
 mod permissions;
 mod refused;
@@ -50,6 +52,8 @@ pub(crate) struct Dispatch {
     pub(crate) settings: Arc<Settings>,
     pub(crate) levels: LogLevels,
     pub(crate) budget: Budget,
+    pub(crate) downloads: Budget,
+    pub(crate) voter_shares: VoterShares,
     pub(crate) links: Links,
 }
 
@@ -176,6 +180,7 @@ impl Service for Dispatch {
 
         // Java's clients send an empty client id while they authenticate.
         peer.client.client_id = request.client_id.clone().filter(|id| !id.is_empty());
+        peer.fetches_as_observer = false;
         let api = request.api;
         let version = request.version;
         let meta = self.meta(peer, &request, peer.principal.clone(), peer.address.ip());
@@ -214,6 +219,9 @@ impl Service for Dispatch {
             Call::Local(local) => Ok(Response::Ready(
                 self.respond(peer, &responder, &meta, local),
             )),
+            Call::Core(request) if let Some(replica) = fetches::sender(&request) => {
+                Ok(self.fetch(peer, responder, &meta, replica, request).await)
+            }
             call => Ok(self.execute(responder, &meta, call).await),
         }
     }

@@ -198,7 +198,7 @@ impl Sender {
                 controller::Request::AlterPartition(_) => return None,
                 _ => None,
             },
-            Request::Raft { request, .. } => {
+            Request::Raft { request, .. } | Request::ObserverFetch { request, .. } => {
                 check_cluster_id(meta, request);
                 return None;
             }

@@ -5,14 +5,15 @@ use kafka_protocol::messages::EnvelopeResponse;
 use kafka_protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 use kafka_protocol::protocol::Encodable;
 use kraftd_core::controller::Reply;
+use kraftd_core::raft;
 use kraftd_core::types::{ApiError, ErrorCode};
 use tokio::time::Instant;
 
 use super::refused::Sender;
 use crate::buffers;
-use crate::server::connection::ResponseFrame;
 use crate::server::core::Answer;
 use crate::server::metrics::METRICS;
+use crate::server::sending::{Payload, ResponseFrame};
 use crate::wire::api_table::Api;
 use crate::wire::check::CheckedBody;
 use crate::wire::{frame, old_versions, responses};
@@ -74,10 +75,7 @@ impl Responder {
         let header_bytes = out.len();
         let encoded = encode(&mut out).and_then(|()| self.downgrade(&mut out, header_bytes));
         if let Err(error) = encoded {
-            let api = self.api.name;
-            let version = self.version;
-            tracing::error!("Cannot encode the response to {api} v{version}: {error}");
-            return self.reject(&ErrorCode::UnknownServerError.into());
+            return self.reject_unencodable(&error);
         }
 
         // The task may be on another thread when the response is sent.
@@ -168,7 +166,7 @@ impl Responder {
                     mute_ms = reply.throttle_time_ms();
                 }
             }
-            Answer::Raft(_) => {}
+            Answer::Raft(_) | Answer::Download(_) => {}
         }
 
         let version = self.api.codec_version(self.version);
@@ -177,6 +175,34 @@ impl Responder {
             mute_ms,
             ..ResponseFrame::from(frame)
         }
+    }
+
+    /// Encodes a Fetch or FetchSnapshot response whose records or snapshot bytes are `payload`.
+    pub(super) fn around_payload(
+        &self,
+        response: raft::Response,
+        payload: Payload,
+    ) -> ResponseFrame {
+        let mut start = self.begin();
+        let version = self.api.codec_version(self.version);
+        match responses::encode_around_payload(response, payload.len(), version, &mut start) {
+            Ok(end) => {
+                self.count();
+                ResponseFrame {
+                    bytes: frame::finish_start(start, payload.len() + end.len()),
+                    payload: Some((payload, end)),
+                    ..ResponseFrame::default()
+                }
+            }
+            Err(error) => self.reject_unencodable(&error).into(),
+        }
+    }
+
+    fn reject_unencodable(&self, error: &anyhow::Error) -> Bytes {
+        let api = self.api.name;
+        let version = self.version;
+        tracing::error!("Cannot encode the response to {api} v{version}: {error}");
+        self.reject(&ErrorCode::UnknownServerError.into())
     }
 }
 

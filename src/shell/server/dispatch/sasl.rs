@@ -13,9 +13,10 @@ use kraftd_core::types::{ErrorCode, quote};
 use super::responder::Responder;
 use crate::server::client::Peer;
 use crate::server::closing::Closing;
-use crate::server::connection::{Response, ResponseFrame};
+use crate::server::connection::Response;
 use crate::server::login::{Handshake, LoginState, Outcome, log_success};
 use crate::server::metrics::METRICS;
+use crate::server::sending::ResponseFrame;
 
 /// Responds late to a failed login, so that passwords cannot be tried quickly, and closes.
 fn refuse(delay: Duration, frame: Bytes, reason: String) -> Response {

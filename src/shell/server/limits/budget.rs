@@ -1,5 +1,5 @@
-//! One memory budget (`queued.max.request.bytes`) for all requests that were received and all
-//! responses that are not sent yet.
+//! A memory budget. One (`queued.max.request.bytes`) is for the requests that were received and the
+//! responses that are not sent yet. The metadata that observers download has another.
 //!
 //! The first [`FREE_BYTES`] of a request are free, and the number of requests of a connection is
 //! limited. Larger requests reserve memory while their bytes arrive, and again for decoding. When a
@@ -7,8 +7,7 @@
 //! making progress: all that do not read a response, and otherwise the one with the oldest
 //! incomplete request, so that honest slow clients stay.
 //!
-//! Heavy work runs one at a time for each kind, so that a thread stays free for heartbeats, votes
-//! and fetches.
+//! Heavy work runs one at a time for each kind, so that little memory is in use outside the budget.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -23,6 +22,8 @@ use crate::lock;
 pub(crate) const FREE_BYTES: usize = 8 * 1024;
 /// The budget without `queued.max.request.bytes`.
 const BYTES_DEFAULT: usize = 128 * 1024 * 1024;
+/// The budget for downloads. With TLS, it lets about 600 brokers get a part at the same moment.
+const DOWNLOAD_BYTES: u64 = 32 * 1024 * 1024;
 /// The bytes for which one permit of the semaphore stands. The semaphore counts in 32 bits.
 const UNIT_BYTES: usize = 1024;
 /// How long a request waits for memory before clients without progress are evicted.
@@ -156,6 +157,10 @@ impl Budget {
         }
     }
 
+    pub(crate) fn for_downloads() -> Self {
+        Self::new(Some(DOWNLOAD_BYTES), 0)
+    }
+
     /// Waits for a turn among the work of this kind; the turn ends when the result is dropped.
     pub(crate) async fn exclusive(&self, work: HeavyWork) -> OwnedSemaphorePermit {
         let semaphore = match work {
@@ -169,8 +174,13 @@ impl Budget {
 
     /// Registers that memory depends on the progress of a client.
     pub(crate) fn stall(&self, stalled: Stalled) -> Stall {
+        self.stall_from(stalled, Instant::now())
+    }
+
+    /// Like [`Self::stall`], but the client counts as slow only from the time `since` on.
+    pub(crate) fn stall_from(&self, stalled: Stalled, since: Instant) -> Stall {
         let mut stalls = lock(&self.stalls);
-        let key = (Instant::now(), stalls.next);
+        let key = (since, stalls.next);
         stalls.next += 1;
         let evicted = Arc::new(Notify::new());
         let entry = (stalled, Arc::clone(&evicted));

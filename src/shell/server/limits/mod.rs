@@ -7,6 +7,7 @@
 pub(super) mod budget;
 pub(super) mod dynamic_limits;
 pub(super) mod hosts;
+pub(super) mod voters;
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -17,6 +17,7 @@ use crate::server::client::{ClientInfo, Peer};
 use crate::server::closing::Closing;
 use crate::server::connection::*;
 use crate::server::limits::budget::{Budget, HeavyWork};
+use crate::server::sending::ResponseFrame;
 
 const ECHO: i16 = 1;
 const PENDING: i16 = 2;
@@ -113,6 +114,7 @@ fn harness(change: impl FnOnce(&mut ConnectionLimits)) -> Harness {
         idle_max: None,
         frame_time_max: Duration::from_secs(600),
         budget: Budget::new(Some(1 << 20), 1 << 20),
+        downloads: Budget::for_downloads(),
     };
     change(&mut limits);
     let budget = limits.budget.clone();
@@ -126,7 +128,8 @@ fn harness(change: impl FnOnce(&mut ConnectionLimits)) -> Harness {
             SecurityProtocol::Plaintext,
             Principal::default(),
         );
-        let mut served = std::pin::pin!(serve(server, &service, &limits, &mut peer, stopped));
+        let halves = tokio::io::split(server);
+        let mut served = std::pin::pin!(serve(halves, &service, &limits, &mut peer, stopped));
         poll_fn(|context| {
             counter.fetch_add(1, Ordering::SeqCst);
             served.as_mut().poll(context)

@@ -1,6 +1,7 @@
 //! The whole server on loopback sockets, with a mock core.
 
 mod connection;
+mod sending;
 mod sockets;
 mod traffic;
 

@@ -20,7 +20,10 @@ async fn client_gets_versions_controllers_and_records() {
         assert_eq!((id, cluster.brokers.len()), (1, 2));
         send(&mut stream, &fetch()).await;
         let (request, reply) = next_request(&at.core).await;
-        assert!(matches!(request, Request::Raft { listener, .. } if &*listener == "CONTROLLER"));
+        let Request::ObserverFetch { listener, .. } = request else {
+            panic!("{request:?}");
+        };
+        assert_eq!(&*listener, "CONTROLLER");
         reply.send(records(b"records")).unwrap();
         let (id, mut body) = next(&mut stream).await;
         body.advance(1);

@@ -86,6 +86,15 @@ impl File {
         }
     }
 
+    /// The operating system's file, if this is an open one.
+    #[cfg(target_os = "linux")]
+    pub(crate) const fn real(&self) -> Option<&std::fs::File> {
+        match self {
+            Self::Real(file) => Some(file),
+            Self::Mounted(..) | Self::Closed(_) => None,
+        }
+    }
+
     pub(crate) fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         match self {
             Self::Real(file) => file.write_all_at(bytes, position),

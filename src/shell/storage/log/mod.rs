@@ -6,6 +6,7 @@
 //! * The last segment's file is longer than the length visible to readers only during a write, or
 //!   after a failed write, which stops the process.
 
+mod checked;
 pub(crate) mod clean;
 pub(super) mod index;
 pub(super) mod segment;

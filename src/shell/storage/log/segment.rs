@@ -6,15 +6,19 @@
 //! the current read.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use bytes::Bytes;
 use kraftd_core::records::batch::{Batch, BatchFault, BatchHeader, HEADER_BYTES};
 use kraftd_core::types::Offset;
+use tokio::time::Instant;
 
+use super::checked::CheckedRanges;
 use super::index::Entry;
+use crate::lock;
 use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use crate::storage::fs::{File, Mode};
 use crate::storage::reader::scan::read_at;
@@ -38,6 +42,7 @@ pub(crate) struct Segment {
     bytes: AtomicU64,
     /// The offset index of the batches that are visible to readers.
     entries: RwLock<Vec<Entry>>,
+    checked: Mutex<CheckedRanges>,
 }
 
 impl Segment {
@@ -51,6 +56,7 @@ impl Segment {
             file,
             bytes: AtomicU64::new(bytes),
             entries: RwLock::new(entries.to_vec()),
+            checked: Mutex::default(),
         })
     }
 
@@ -77,9 +83,9 @@ impl Segment {
         *self.entries.write().unwrap_or_else(PoisonError::into_inner) = entries.to_vec();
     }
 
-    /// The file position of the first batch that ends at or after the offset `start_offset`. `None`
-    /// if the segment has no such batch.
-    fn find_position(&self, start_offset: Offset) -> Result<Option<u64>> {
+    /// The bytes of the file that hold the first batch that ends at or after the offset
+    /// `start_offset`. `None` if the segment has no such batch.
+    fn find_batch(&self, start_offset: Offset) -> Result<Option<Range<u64>>> {
         let end = self.bytes();
         let relative_offset = start_offset.0.saturating_sub(self.base.0);
 
@@ -101,7 +107,7 @@ impl Segment {
             let header =
                 BatchHeader::parse(&bytes).map_err(|fault| self.damaged_fault(position, &fault))?;
             if header.last_offset() >= start_offset {
-                return Ok(Some(position));
+                return Ok(Some(position..position + header.size() as u64));
             }
             position += header.size() as u64;
         }
@@ -149,6 +155,41 @@ impl Segment {
         Ok(buffer.slice(..valid_bytes))
     }
 
+    /// The bytes of the file that [`Self::read`] would return, or a few batches less. It reads them
+    /// only if no call has recently checked their CRCs, so they must be committed.
+    fn locate(
+        &self,
+        first: Range<u64>,
+        end_offset: Offset,
+        bytes_max: usize,
+    ) -> Result<Range<u64>> {
+        // The length is taken first, because batches from `end_offset` on can be appended any time.
+        let length = self.bytes();
+        let mut end = self
+            .find_batch(end_offset)?
+            .map_or(length, |batch| batch.start);
+
+        // Each entry of the index is the start of a batch.
+        let limit = first.start + bytes_max as u64;
+        if end > limit {
+            let entries = self.entries.read().unwrap_or_else(PoisonError::into_inner);
+            let fitting = entries.partition_point(|entry| u64::from(entry.position) <= limit);
+            let last = entries[..fitting].last();
+            let boundary = last.map_or(0, |entry| u64::from(entry.position));
+            end = end.min(boundary.max(first.end));
+        }
+
+        let now = Instant::now();
+        let mut range = first.start..end;
+        if !lock(&self.checked).contains(&range, now) {
+            let bytes = usize::try_from(end - first.start).unwrap_or(usize::MAX);
+            let batches = self.read(first.start, end_offset, bytes)?;
+            range.end = range.start + batches.len() as u64;
+            lock(&self.checked).add(range.clone(), now);
+        }
+        Ok(range)
+    }
+
     /// The error for corrupt bytes that were valid when this process wrote or recovered them.
     fn damaged_fault(&self, position: u64, fault: &BatchFault) -> StorageFault {
         let message = format!(
@@ -181,21 +222,48 @@ impl LogReader {
         end_offset: Offset,
         bytes_max: usize,
     ) -> Result<Bytes> {
+        let read = self.with_first_batch(start_offset, end_offset, |segment, first| {
+            segment.read(first.start, end_offset, bytes_max)
+        });
+        Ok(read?.unwrap_or_default())
+    }
+
+    /// Like [`Self::read`], but for committed batches, and returns where they are.
+    pub(crate) fn locate(
+        &self,
+        start_offset: Offset,
+        end_offset: Offset,
+        bytes_max: usize,
+    ) -> Result<Option<(Arc<Segment>, Range<u64>)>> {
+        self.with_first_batch(start_offset, end_offset, |segment, first| {
+            let range = segment.locate(first, end_offset, bytes_max)?;
+            Ok((Arc::clone(segment), range))
+        })
+    }
+
+    /// Calls `read` with the segment and the bytes of the batch at `start_offset`, while no
+    /// truncation can run. Returns `None` if the log has no such batch.
+    fn with_first_batch<T>(
+        &self,
+        start_offset: Offset,
+        end_offset: Offset,
+        read: impl FnOnce(&Arc<Segment>, Range<u64>) -> Result<T>,
+    ) -> Result<Option<T>> {
         let segments = self.segments.read().unwrap_or_else(PoisonError::into_inner);
         let segments_before = segments.partition_point(|segment| segment.base <= start_offset);
         let Some(first_index) = segments_before.checked_sub(1) else {
-            return Ok(Bytes::new());
+            return Ok(None);
         };
 
         for segment in &segments[first_index..] {
             if segment.base >= end_offset {
                 break;
             }
-            if let Some(position) = segment.find_position(start_offset)? {
-                return segment.read(position, end_offset, bytes_max);
+            if let Some(first) = segment.find_batch(start_offset)? {
+                return read(segment, first).map(Some);
             }
         }
-        Ok(Bytes::new())
+        Ok(None)
     }
 
     pub(crate) fn push(&self, segment: Arc<Segment>) {

@@ -66,6 +66,19 @@ impl SnapshotFile {
         Ok(MetadataFile::open_checkpoint(path, name.and_then(checkpoint_id))?.map(Self))
     }
 
+    /// Opens a snapshot that a replica fetches. `None` for the bootstrap snapshot, which is never
+    /// served, and for one that was deleted during the download.
+    pub(in crate::storage) fn open_served(dir: &Path, id: OffsetAndEpoch) -> Result<Option<Self>> {
+        if id == OffsetAndEpoch::BOOTSTRAP {
+            return Ok(None);
+        }
+        Self::open_if_present(&path(dir, id))
+    }
+
+    pub(in crate::storage) const fn file(&self) -> &File {
+        &self.0.file
+    }
+
     /// Sets the path that errors show for the file.
     #[must_use]
     pub fn with_display_path(mut self, name: PathBuf) -> Self {

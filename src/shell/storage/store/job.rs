@@ -58,8 +58,8 @@ pub(super) enum Work {
 /// Turns read commands into jobs. Any thread can use it, so reads need not queue behind writes.
 #[derive(Clone, Debug)]
 pub struct Reader {
-    pub(super) dir: PathBuf,
-    pub(super) log: LogReader,
+    pub(in crate::storage) dir: PathBuf,
+    pub(in crate::storage) log: LogReader,
 }
 
 impl Reader {
@@ -184,12 +184,7 @@ fn read_snapshot(
     position: i64,
     max_bytes: usize,
 ) -> Result<SnapshotChunk> {
-    if id == OffsetAndEpoch::BOOTSTRAP {
-        return Ok(SnapshotChunk::NotFound);
-    }
-
-    // The snapshot can be deleted while a peer is fetching it.
-    match SnapshotFile::open_if_present(&snapshot::path(dir, id))? {
+    match SnapshotFile::open_served(dir, id)? {
         Some(file) => file.read(position, max_bytes),
         None => Ok(SnapshotChunk::NotFound),
     }

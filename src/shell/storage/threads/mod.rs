@@ -2,6 +2,7 @@
 //! reads. Writing or checking a snapshot gets a thread of its own.
 
 mod completions;
+mod downloads;
 mod spawn;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,8 @@ use kraftd_core::disk::{Command, Completion, Recovered};
 use kraftd_core::types::Instant;
 
 use self::completions::{Completions, PanicGuard};
+pub use self::downloads::Downloads;
+pub(crate) use self::downloads::FilePart;
 use self::spawn::{JoinOnDrop, spawn};
 use super::fault::Result;
 use super::fs::lock::DirLock;
@@ -36,6 +39,7 @@ pub struct Disk {
     commands: SyncSender<Command>,
     reader: Reader,
     reads: SyncSender<Option<Job>>,
+    downloads: Arc<Downloads>,
     thread: JoinHandle<()>,
 }
 
@@ -73,6 +77,7 @@ impl Disk {
         })?;
 
         let reader = store.reader();
+        let downloads = Arc::new(Downloads::new(reader.clone(), Arc::clone(&completions)));
         let writer = Writer {
             started_at: clock(),
             completions,
@@ -87,8 +92,14 @@ impl Disk {
             commands,
             reader,
             reads,
+            downloads,
             thread,
         })
+    }
+
+    /// The handle with which other threads open what observers download.
+    pub fn downloads(&self) -> Arc<Downloads> {
+        Arc::clone(&self.downloads)
     }
 
     /// Submits a command, and blocks if its queue is full. Reads bypass the queue of writes.

@@ -2,6 +2,7 @@
 
 mod election;
 mod envelope;
+mod fetches;
 mod log_levels;
 mod requests;
 mod too_many_items;
@@ -51,6 +52,10 @@ impl Core for FakeCore {
 
     fn published(&self) -> Arc<PublishedState> {
         Arc::new(self.published.clone())
+    }
+
+    fn is_confirmed_voter(&self, replica: kraftd_core::types::ReplicaKey) -> bool {
+        fetches::VOTERS.contains(&replica)
     }
 }
 
@@ -167,6 +172,8 @@ pub(in crate::server) fn harness(image: Image) -> Harness {
             settings: Arc::new(settings()),
             levels: LogLevels::new(Loggers::default(), Box::new(|_| {})),
             budget: Budget::new(None, 1 << 20),
+            downloads: Budget::for_downloads(),
+            voter_shares: VoterShares::default(),
         },
         core,
         peer: Peer::new(

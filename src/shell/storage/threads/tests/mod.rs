@@ -1,6 +1,7 @@
 //! The disk threads with real files.
 
 mod commands;
+mod downloads;
 mod unwritten;
 
 use std::sync::{Mutex, mpsc};
