@@ -173,7 +173,7 @@ pub(super) const KEYS: &[Key] = &[
     key("connection.failed.authentication.delay.ms", Int, "100").min(0)
         .about("Delay before responding to a failed authentication"),
     key("queued.max.requests", Int, "500").min(1)
-        .about("Maximum queued requests; heartbeats and Raft requests may have as many again"),
+        .about("Maximum queued requests; voters, heartbeats and fetches each have as many"),
     key("queued.max.request.bytes", Long, "-1")
         .about("Memory for queued requests and responses; -1: 128 MiB"),
     key("socket.request.max.bytes", Int, "104857600").min(1)
