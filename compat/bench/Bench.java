@@ -32,6 +32,11 @@ public final class Bench {
     /** These have no figure of Java's to compare with. */
     private static final List<String> ONLY_KRAFTD =
         List.of("http", "pages", "answers", "large", "watch", "handshakes");
+    private static final List<String> KNOWN_LOADS =
+        List.of("1", "16", "64", "batches", "default", "flood", "idle", "write");
+    /** The loads of {@link Creates} and {@link ManyBrokers} that run. */
+    private static final List<String> LOADS = System.getProperty("loads", "").isBlank()
+        ? KNOWN_LOADS : List.of(System.getProperty("loads").trim().split("\\s+"));
 
     private final Servers.Paths paths;
     private final List<Row> rows = new ArrayList<>();
@@ -46,6 +51,7 @@ public final class Bench {
         List<String> measures = List.of(args).subList(6, args.length);
         check("WHAT", measures, MEASURES);
         check("MAKES", Servers.MAKES, List.of("kraftd", "java", "tuned"));
+        check("LOADS", LOADS, KNOWN_LOADS);
         List<Row> all = new ArrayList<>();
         for (String measure : measures) {
             List<Row> rows = new Bench(paths).run(measure, false);
@@ -58,6 +64,10 @@ public final class Bench {
             // Keep the results so far, in case the next benchmark fails.
             Files.write(Path.of(args[5]), all.stream().map(Row::tsv).toList());
         }
+    }
+
+    static boolean hasLoad(String name) {
+        return LOADS.contains(name);
     }
 
     private static void check(String variable, List<String> words, List<String> known) {

@@ -21,6 +21,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  */
 final class Creates {
     private static final int SECONDS = Integer.getInteger("seconds", 10);
+    private static final String[] VOTERS = System.getProperty("creates.voters").trim().split("\\s+");
     private static final int BROKERS = 30;
 
     private final Servers.Paths paths;
@@ -46,7 +47,8 @@ final class Creates {
     }
 
     void run(List<Row> rows) throws Exception {
-        for (int voters : new int[] {1, 3}) {
+        for (String size : VOTERS) {
+            int voters = Integer.parseInt(size);
             List<Figures> kraftd = one(Servers.Kind.KRAFTD, voters);
             List<Figures> java = one(Servers.Kind.JAVA, voters);
             for (int i = 0; i < LOADS.size(); i++) {
@@ -88,6 +90,10 @@ final class Creates {
                 create(quorum, port, LOADS.get(2));
             }
             for (Load load : LOADS) {
+                if (!Bench.hasLoad(load.name)) {
+                    all.add(Figures.NONE);
+                    continue;
+                }
                 Figures figures = create(quorum, port, load);
                 System.err.println("  " + voters + ", " + kind + ", " + load.name + ": " + figures);
                 all.add(figures);
@@ -101,13 +107,8 @@ final class Creates {
     }
 
     private double floor(Quorum quorum, int port, Load load) throws Exception {
-        Process floor = new ProcessBuilder(System.getProperty("floor"), Integer.toString(port),
-            paths.work().resolve("floor.log").toString())
-            .redirectError(ProcessBuilder.Redirect.INHERIT).start();
-        try {
-            return create(quorum, Integer.parseInt(floor.inputReader().readLine()), load).rate;
-        } finally {
-            floor.destroy();
+        try (Floor floor = new Floor(paths, port)) {
+            return create(quorum, floor.port, load).rate;
         }
     }
 

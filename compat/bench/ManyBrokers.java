@@ -19,6 +19,9 @@ import org.apache.kafka.common.record.internal.MemoryRecords;
  * <p>Expected: at the default rate each heartbeat wakes one thread. That, a read and a write take
  * 15 to 20 us, the decision less than 1 us. Concurrent heartbeats share the wake-up: 6 us each, so
  * that the clients on the same machine are the limit.
+ *
+ * <p>{@code floor} is the flood or the write against {@code floor.rs}, right after kraftd's. It
+ * answers all fetches before the write, but kraftd then gives the brokers another 8 ms to apply it.
  */
 final class ManyBrokers {
     private static final int BROKERS = 1_000;
@@ -32,6 +35,7 @@ final class ManyBrokers {
     private static final long WRITE_PERIOD = TimeUnit.MILLISECONDS.toNanos(200);
 
     private final Servers.Paths paths;
+    private final Results floor = new Results();
 
     ManyBrokers(Servers.Paths paths) {
         this.paths = paths;
@@ -41,31 +45,46 @@ final class ManyBrokers {
         static final Figures NONE = new Figures(Double.NaN, Double.NaN, Double.NaN, Double.NaN);
     }
 
-    void run(List<Row> rows) throws Exception {
-        Figures[] kraftd = one(Servers.Kind.KRAFTD);
-        Figures[] java = one(Servers.Kind.JAVA);
-        String[] names = {"default", "flood"};
-        String[] expected = {"18", "6"};
-        for (int i = 0; i < names.length; i++) {
-            String of = "heartbeats." + names[i] + ".";
-            Figures ours = kraftd[i];
-            Figures theirs = java[i];
-            rows.add(new Row(of + "rate", "1/s", i == 0 ? "500" : "", ours.rate, theirs.rate));
-            rows.add(new Row(of + "p50", "ms", "", ours.p50, theirs.p50));
-            rows.add(new Row(of + "p99", "ms", "", ours.p99, theirs.p99));
-            rows.add(new Row(of + "cpu", "us", expected[i], ours.cpuUs, theirs.cpuUs));
-        }
-        rows.add(new Row("fetchers.responses", "1/s", "2000", kraftd[2].rate, java[2].rate));
-        rows.add(new Row("fetchers.cpu", "% of a core", "5", kraftd[2].cpuUs / 1e4,
-            java[2].cpuUs / 1e4));
-        rows.add(new Row("fetchers.write.p50", "ms", "", kraftd[3].p50, java[3].p50));
-        rows.add(new Row("fetchers.write.cpu", "ms", "", kraftd[3].cpuUs / 1e3,
-            java[3].cpuUs / 1e3));
+    /** The figures of one server under each load. */
+    private static final class Results {
+        Figures usual = Figures.NONE;
+        Figures flood = Figures.NONE;
+        Figures idle = Figures.NONE;
+        Figures write = Figures.NONE;
     }
 
-    private Figures[] one(Servers.Kind kind) throws Exception {
+    void run(List<Row> rows) throws Exception {
+        Results kraftd = one(Servers.Kind.KRAFTD);
+        Results java = one(Servers.Kind.JAVA);
+
+        addHeartbeats(rows, "default", "500", "18", kraftd.usual, java.usual);
+        addHeartbeats(rows, "flood", "", "6", kraftd.flood, java.flood);
+        rows.add(new Row("heartbeats.flood.floor", "1/s", "", floor.flood.rate, Double.NaN));
+        rows.add(new Row("heartbeats.flood.floor.cpu", "us", "", floor.flood.cpuUs, Double.NaN));
+
+        rows.add(new Row("fetchers.responses", "1/s", "2000", kraftd.idle.rate, java.idle.rate));
+        rows.add(new Row("fetchers.cpu", "% of a core", "5", kraftd.idle.cpuUs / 1e4,
+            java.idle.cpuUs / 1e4));
+        rows.add(new Row("fetchers.write.p50", "ms", "", kraftd.write.p50, java.write.p50));
+        rows.add(new Row("fetchers.write.cpu", "ms", "", kraftd.write.cpuUs / 1e3,
+            java.write.cpuUs / 1e3));
+        rows.add(new Row("fetchers.write.floor", "ms", "", floor.write.p50, Double.NaN));
+        rows.add(new Row("fetchers.write.floor.cpu", "ms", "", floor.write.cpuUs / 1e3, Double.NaN));
+    }
+
+    private static void addHeartbeats(List<Row> rows, String load, String expectedRate,
+            String expectedCpu, Figures kraftd, Figures java) {
+        String of = "heartbeats." + load + ".";
+        rows.add(new Row(of + "rate", "1/s", expectedRate, kraftd.rate, java.rate));
+        rows.add(new Row(of + "p50", "ms", "", kraftd.p50, java.p50));
+        rows.add(new Row(of + "p99", "ms", "", kraftd.p99, java.p99));
+        rows.add(new Row(of + "cpu", "us", expectedCpu, kraftd.cpuUs, java.cpuUs));
+    }
+
+    private Results one(Servers.Kind kind) throws Exception {
+        Results results = new Results();
         if (!Servers.kinds().contains(kind)) {
-            return new Figures[] {Figures.NONE, Figures.NONE, Figures.NONE, Figures.NONE};
+            return results;
         }
         try (Servers servers = new Servers(paths, kind, "broker.session.timeout.ms=3600000");
                 ServerSocket listener = listen()) {
@@ -81,21 +100,53 @@ final class ManyBrokers {
                         listener.getLocalPort());
                 }
             });
-            Figures[] figures = new Figures[4];
+
             for (int i = 0; i < kind.warmUpSeconds(); i += SECONDS) {
                 beat(controller, connections, epochs, 0);
             }
-            for (int i = 0; i < 2; i++) {
-                long period = i == 0 ? PERIOD : 0;
-                figures[i] = beat(controller, connections, epochs, period);
-                System.err.println("  " + kind + ": " + figures[i]);
+            if (Bench.hasLoad("default")) {
+                results.usual = beat(controller, connections, epochs, PERIOD);
+                System.err.println("  " + kind + ", default: " + results.usual);
             }
-            figures[2] = fetch(controller, connections);
-            figures[3] = forward(controller, servers.port, connections);
-            for (Connection connection : connections) {
-                connection.close();
+            if (Bench.hasLoad("flood")) {
+                results.flood = beat(controller, connections, epochs, 0);
+                System.err.println("  " + kind + ", flood: " + results.flood);
             }
-            return figures;
+            if (Bench.hasLoad("idle")) {
+                results.idle = fetch(controller, connections);
+            }
+            if (Bench.hasLoad("write")) {
+                results.write = forward(controller, servers.port, connections);
+            }
+            close(connections);
+
+            if (kind == Servers.Kind.KRAFTD) {
+                measureFloor(servers.port, epochs);
+            }
+            return results;
+        }
+    }
+
+    private void measureFloor(int controllerPort, long[] epochs) throws Exception {
+        try (Floor server = new Floor(paths, controllerPort)) {
+            Connection[] connections = new Connection[BROKERS];
+            for (int n = 0; n < BROKERS; n++) {
+                connections[n] = new Connection(server.port);
+            }
+
+            if (Bench.hasLoad("flood")) {
+                floor.flood = beat(server.process, connections, epochs, 0);
+            }
+            if (Bench.hasLoad("write")) {
+                floor.write = forward(server.process, server.port, connections);
+            }
+            close(connections);
+        }
+    }
+
+    private static void close(Connection[] connections) throws IOException {
+        for (Connection connection : connections) {
+            connection.close();
         }
     }
 

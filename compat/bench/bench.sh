@@ -14,7 +14,9 @@
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
 #   BROKERS=30              their brokers; only answers works with another number
-#   VOTERS="1 3"            the sizes of the quorum in roll (1)
+#   VOTERS="1 3"            the sizes of the quorum in roll (1) and creates (1 3)
+#   LOADS="1 flood write"   only these loads: of creates 1, 16, 64 (clients) and batches; of
+#                           heartbeats default, flood, idle and write (both with 1,000 fetchers)
 #   REPEATS=3               starts of each controller; figures are medians
 #   IDLE_SECONDS=20         how long each is watched when idle
 #   CREATES=500             topics that are created one by one
@@ -28,6 +30,7 @@
 #   WORK=dir                scratch, on the disk that is to be measured (target/bench)
 #   KRAFTD=program          another binary
 #   GENERATE=program        another build of the generator of large clusters
+#   FLOOR=program           another build of the server that only writes, syncs and responds
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 for name in SCALE VOTERS BROKERS REPEATS IDLE_SECONDS CREATES ROUNDS TOPICS SECONDS_EACH; do
@@ -61,7 +64,8 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
   "-Droll.scale=${SCALE:-100000 1000000}" "-Dvoters=${VOTERS:-1}" "-Drestarts=${ROUNDS:-30}" \
   "-Drounds=${ROUNDS:-20}" "-Dtopics=${TOPICS:-10000}" "-Dseconds=${SECONDS_EACH:-10}" \
   "-Dmakes=${MAKES:-kraftd java tuned}" "-Dbroker.settings=${BROKER_SETTINGS:-}" \
-  "-Dfloor=$(realpath -m "$target/release/examples/floor")" \
+  "-Dcreates.voters=${VOTERS:-1 3}" "-Dloads=${LOADS:-}" \
+  "-Dfloor=$(realpath -m "${FLOOR:-$target/release/examples/floor}")" \
   "-Dkeep=${KEEP:+true}" -cp "$work/classes:$jars/*" kraftd.bench.Bench \
   "$kraftd" "$generate" "$jars" "$PWD/compat/java/conf" "$work" "$work/rows.tsv" \
   ${WHAT:-idle start create scale}

@@ -1,64 +1,170 @@
-//! The floor of CreateTopics for one client: a server that only writes, syncs and responds.
+//! The floor of several benchmarks: a server that only writes, syncs and responds.
 //!
 //! ```text
 //! floor CONTROLLER_PORT FILE
 //! ```
 //!
-//! It prints its own port, and serves one connection. The controller answers up to the first
-//! CreateTopics. Each later request is appended to FILE and synced, and gets that same response, so
-//! the client has as much to decode as with a controller.
+//! It prints its own port, and serves all connections on one thread. The controller answers the
+//! first request of each API and version. Each later one gets that same response, so the client has
+//! as much to decode as with a controller.
+//!
+//! * CreateTopics and Envelope are writes. Each is appended to FILE and synced.
+//! * A Fetch waits for the next write. As in kraftd, the fetchers get their responses before the
+//!   writer does. The floor does not add kraftd's time for the brokers to apply the write.
+//! * Any other request, such as a heartbeat, is answered at once.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write as _};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::io::{self, Read as _, Write as _};
+use std::net::Ipv4Addr;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
+use kafka_protocol::messages::ApiKey;
+use tokio::io::{AsyncReadExt as _, BufReader};
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::{LocalSet, spawn_local};
 
-const CREATE_TOPICS: [u8; 2] = 19_i16.to_be_bytes();
 // The positions of the fields in a frame, which begins with its length.
-const API_KEY: std::ops::Range<usize> = 4..6;
-const REQUEST_CORRELATION_ID: std::ops::Range<usize> = 8..12;
-const RESPONSE_CORRELATION_ID: std::ops::Range<usize> = 4..8;
+const API_KEY: usize = 4;
+const API_VERSION: usize = 6;
+const REQUEST_CORRELATION_ID: Range<usize> = 8..12;
+const RESPONSE_CORRELATION_ID: Range<usize> = 4..8;
 
-fn read_frame(input: &mut impl Read) -> io::Result<Vec<u8>> {
-    let mut length = [0; 4];
-    input.read_exact(&mut length)?;
+/// As the brokers' `max_wait_ms`.
+const FETCH_WAIT: Duration = Duration::from_millis(500);
 
-    let mut frame = length.to_vec();
-    frame.resize(4 + u32::from_be_bytes(length) as usize, 0);
-    input.read_exact(&mut frame[4..])?;
-    Ok(frame)
+struct Server {
+    controller: std::net::TcpStream,
+    file: File,
+    /// The controller's responses, by API key and version.
+    responses: BTreeMap<(i16, i16), Vec<u8>>,
+    /// The responses to the fetches that wait for a write.
+    waiting: Vec<Response>,
+    writes: u64,
 }
 
-fn main() -> Result<()> {
+struct Response {
+    client: Rc<OwnedWriteHalf>,
+    frame: Vec<u8>,
+}
+
+impl Response {
+    /// A client has one request in flight and the responses are small, so its socket has room.
+    fn send(self) -> Result<()> {
+        let sent = self.client.try_write(&self.frame)?;
+        ensure!(sent == self.frame.len(), "a response exceeds the socket");
+        Ok(())
+    }
+}
+
+impl Server {
+    fn handle(&mut self, request: &[u8], client: Rc<OwnedWriteHalf>) -> Result<()> {
+        let field = |at: usize| i16::from_be_bytes([request[at], request[at + 1]]);
+        let mut frame = match self.responses.entry((field(API_KEY), field(API_VERSION))) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => new.insert(call(&mut self.controller, request)?).clone(),
+        };
+        frame[RESPONSE_CORRELATION_ID].copy_from_slice(&request[REQUEST_CORRELATION_ID]);
+        let response = Response { client, frame };
+
+        match ApiKey::try_from(field(API_KEY)) {
+            Ok(ApiKey::Fetch) => self.waiting.push(response),
+            Ok(ApiKey::CreateTopics | ApiKey::Envelope) => {
+                self.file.write_all(request)?;
+                self.file.sync_data()?;
+                self.writes += 1;
+                self.answer_fetches()?;
+                response.send()?;
+            }
+            _ => response.send()?,
+        }
+        Ok(())
+    }
+
+    fn answer_fetches(&mut self) -> Result<()> {
+        self.waiting.drain(..).try_for_each(Response::send)
+    }
+}
+
+/// A frame of zeros after this length.
+fn empty_frame(length: [u8; 4]) -> Vec<u8> {
+    let mut frame = vec![0; 4 + u32::from_be_bytes(length) as usize];
+    frame[..4].copy_from_slice(&length);
+    frame
+}
+
+fn call(controller: &mut std::net::TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
+    controller.write_all(request)?;
+
+    let mut length = [0; 4];
+    controller.read_exact(&mut length)?;
+    let mut response = empty_frame(length);
+    controller.read_exact(&mut response[4..])?;
+    Ok(response)
+}
+
+async fn serve(server: &RefCell<Server>, client: TcpStream) -> Result<()> {
+    client.set_nodelay(true)?;
+    client.writable().await?;
+    let (requests, responses) = client.into_split();
+    let mut requests = BufReader::new(requests);
+    let responses = Rc::new(responses);
+
+    // The client closes its connection at the end.
+    let mut length = [0; 4];
+    while requests.read_exact(&mut length).await.is_ok() {
+        let mut request = empty_frame(length);
+        requests.read_exact(&mut request[4..]).await?;
+        server.borrow_mut().handle(&request, responses.clone())?;
+    }
+    Ok(())
+}
+
+async fn accept(server: &Rc<RefCell<Server>>, listener: TcpListener) -> Result<()> {
+    loop {
+        let (client, _) = listener.accept().await?;
+        let server = server.clone();
+        spawn_local(async move {
+            if let Err(error) = serve(&server, client).await {
+                eprintln!("the floor has closed a connection: {error}");
+            }
+        });
+    }
+}
+
+/// Ends the wait of the fetches when no write does.
+async fn expire_fetches(server: &RefCell<Server>) -> Result<()> {
+    loop {
+        let writes_before = server.borrow().writes;
+        tokio::time::sleep(FETCH_WAIT).await;
+        if server.borrow().writes == writes_before {
+            server.borrow_mut().answer_fetches()?;
+        }
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<()> {
     let [_, port, path] = &Vec::from_iter(std::env::args())[..] else {
         bail!("usage: floor CONTROLLER_PORT FILE");
     };
-    let mut controller = TcpStream::connect(("localhost", port.parse()?))?;
-    let mut file = File::create(path)?;
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let server = Rc::new(RefCell::new(Server {
+        controller: std::net::TcpStream::connect(("localhost", port.parse()?))?,
+        file: File::create(path)?,
+        responses: BTreeMap::new(),
+        waiting: Vec::new(),
+        writes: 0,
+    }));
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     println!("{}", listener.local_addr()?.port());
 
-    let (mut client, _) = listener.accept()?;
-    client.set_nodelay(true)?;
-    let mut requests = BufReader::new(client.try_clone()?);
-
-    let mut response = loop {
-        let request = read_frame(&mut requests)?;
-        controller.write_all(&request)?;
-        let response = read_frame(&mut controller)?;
-        client.write_all(&response)?;
-        if request[API_KEY] == CREATE_TOPICS {
-            break response;
-        }
-    };
-
-    // The client closes its connection at the end.
-    while let Ok(request) = read_frame(&mut requests) {
-        file.write_all(&request)?;
-        file.sync_data()?;
-        response[RESPONSE_CORRELATION_ID].copy_from_slice(&request[REQUEST_CORRELATION_ID]);
-        client.write_all(&response)?;
-    }
+    let serving = async { tokio::try_join!(accept(&server, listener), expire_fetches(&server)) };
+    LocalSet::new().run_until(serving).await?;
     Ok(())
 }
