@@ -147,7 +147,7 @@ else ifeq ($(WHAT),elections)
 else ifeq ($(WHAT),steps)
 	cargo run --release --example steps -- $(or $(SCALE),1000000) $(T)
 else
-	cargo build --release --bin kraftd --example generate --example floor
+	cargo build --release --bin kraftd --example generate --example floor --example crowd
 	@compat/bench/bench.sh
 endif
 
@@ -345,7 +345,7 @@ test-build:
 	cargo test --no-run --lib --test protocol --test sim --test compat
 ci-build:
 	cargo test --no-run --test sim --test model-twins --test compat $(TOOLS)
-	cargo build --example generate
+	cargo build --example generate --example crowd
 
 .PHONY: test-jars ci-jars
 test-jars:

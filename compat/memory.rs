@@ -2,13 +2,12 @@
 //! alone, and `make bench WHAT=large` measures the optimised program.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerId};
 
-use crate::harness::{Builder, CONTROLLER, Cluster, Kind, call, connect, run, until};
+use crate::harness::{Builder, CONTROLLER, Cluster, Kind, call, connect, example, run, until};
 
 const PARTITIONS: &str = "1000000";
 /// Three of the 30 generated brokers. The epoch of each is its id.
@@ -64,8 +63,7 @@ fn million_partitions_fit_at_rest_and_while_brokers_are_fenced() {
         ])
         .build();
     cluster.format(CONTROLLER, &[]);
-    let generate = Path::new(env!("CARGO_BIN_EXE_kraftd")).with_file_name("examples/generate");
-    let generated = run(Command::new(generate)
+    let generated = run(Command::new(example("generate"))
         .arg(cluster.log_dir(CONTROLLER))
         .arg(PARTITIONS));
     assert_eq!(generated.code, Some(0), "{generated:?}");

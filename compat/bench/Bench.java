@@ -28,7 +28,7 @@ public final class Bench {
 
     private static final List<String> MEASURES = List.of("idle", "start", "create", "scale", "large",
         "failover", "quorum-create", "fencing", "heartbeats", "creates", "tls", "logins", "http",
-        "pages", "answers", "leaders", "watch", "handshakes", "reads", "roll");
+        "pages", "answers", "leaders", "watch", "handshakes", "reads", "roll", "return");
     /** These have no figure of Java's to compare with. */
     private static final List<String> ONLY_KRAFTD =
         List.of("http", "pages", "answers", "large", "watch", "handshakes");
@@ -98,6 +98,7 @@ public final class Bench {
             case "creates" -> new Creates(paths).run(rows);
             case "reads" -> new Reads(paths).run(rows);
             case "roll" -> new Roll(paths).run(rows);
+            case "return" -> new WholeReturn(paths).run(rows);
             case "tls" -> new Tls(paths).run(rows);
             case "logins" -> new Logins(paths).run(rows);
             case "handshakes" -> new Handshakes(paths).run(rows);

@@ -21,7 +21,8 @@ import java.util.concurrent.atomic.AtomicInteger;
  */
 final class Creates {
     private static final int SECONDS = Integer.getInteger("seconds", 10);
-    private static final String[] VOTERS = System.getProperty("creates.voters").trim().split("\\s+");
+    private static final String[] VOTERS =
+        System.getProperty("creates.voters").trim().split("\\s+");
     private static final int BROKERS = 30;
 
     private final Servers.Paths paths;

@@ -69,7 +69,8 @@ final class ManyBrokers {
         rows.add(new Row("fetchers.write.cpu", "ms", "", kraftd.write.cpuUs / 1e3,
             java.write.cpuUs / 1e3));
         rows.add(new Row("fetchers.write.floor", "ms", "", floor.write.p50, Double.NaN));
-        rows.add(new Row("fetchers.write.floor.cpu", "ms", "", floor.write.cpuUs / 1e3, Double.NaN));
+        rows.add(new Row("fetchers.write.floor.cpu", "ms", "", floor.write.cpuUs / 1e3,
+            Double.NaN));
     }
 
     private static void addHeartbeats(List<Row> rows, String load, String expectedRate,

@@ -37,6 +37,12 @@ final class Quorum implements AutoCloseable {
 
     Quorum(Servers.Paths paths, Servers.Kind kind, int count, int partitions, String... more)
             throws Exception {
+        this(paths, kind, count, partitions, List.of(), more);
+    }
+
+    /** {@code generator} has variables for the generator, as {@code NAME=value}. */
+    Quorum(Servers.Paths paths, Servers.Kind kind, int count, int partitions,
+            List<String> generator, String... more) throws Exception {
         voters = count;
         heap = partitions < Scale.BIG ? "2g" : "4g";
         ports = new int[count];
@@ -68,8 +74,11 @@ final class Quorum implements AutoCloseable {
                 config(node).toString(), "-t", Servers.CLUSTER, "--initial-controllers",
                 initial.toString()));
             if (partitions > 0) {
-                Servers.run(log, List.of(paths.generate().toString(), data(node).toString(),
+                List<String> command = new ArrayList<>(List.of("env"));
+                command.addAll(generator);
+                command.addAll(List.of(paths.generate().toString(), data(node).toString(),
                     Integer.toString(partitions)));
+                Servers.run(log, command);
             }
         }
     }

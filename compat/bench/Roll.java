@@ -126,7 +126,7 @@ final class Roll {
     }
 
     /** The CPU time, once the process has used less than a fifth of a core for a second. */
-    private static double quietCpuMs(Process controller) throws Exception {
+    static double quietCpuMs(Process controller) throws Exception {
         for (double last = -1_000; ; TimeUnit.SECONDS.sleep(1)) {
             double now = Usage.wholeMs(controller);
             if (now - last < 200) {

@@ -28,6 +28,15 @@ final class Targets {
         Map.entry("creates.3 voters.1.cpu", "< Java / 10"),
         Map.entry("creates.3 voters.batches.rate", "> Java * 5"));
 
+    /** The measures of {@link WholeReturn}, for any number of partitions and of brokers. */
+    private static final Map<String, String> OF_RETURN = Map.of(
+        "elections", "< 1",
+        "unasked", "< 1",
+        "download.memory", "< 64",
+        "cpu", "< Java / 2",
+        "download.cpu", "< Java / 1",
+        "growth", "< 2");
+
     /** The partitions of {@link Large} and {@link Watch}, whose measures do not name their size. */
     private static final int SIZE = Integer.getInteger("http.scale", 1_000_000);
 
@@ -36,6 +45,11 @@ final class Targets {
 
     /** The target of a measure, or an empty text if it has none in this run. */
     static String of(String measure) {
+        if (measure.startsWith("return.")) {
+            String withoutSizes = measure.replaceFirst("^return(\\.\\d\\w*)+\\.", "");
+            return OF_RETURN.getOrDefault(withoutSizes, "");
+        }
+
         boolean growsWithSize = measure.startsWith("large.") || measure.startsWith("watch.");
         if (growsWithSize && SIZE > 1_000_000) {
             return "";

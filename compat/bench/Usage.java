@@ -18,6 +18,11 @@ record Usage(double cpuMs, double residentMb, double peakMb, int threads) {
             kib(status, "VmHWM:") * 1024 / 1e6, (int) kib(status, "Threads:"));
     }
 
+    /** Lowers the peak to the resident memory. */
+    static void resetPeak(Process process) throws IOException {
+        Files.writeString(Path.of("/proc", Long.toString(process.pid()), "clear_refs"), "5");
+    }
+
     /**
      * CPU time since the start. The scheduler's figures are exact but omit ended threads. Those of
      * the process include them but are rounded down to ticks. The greater value is closer.

@@ -9,11 +9,13 @@
 #                           pages (the status page around the failure of a broker),
 #                           reads (a client reads its own admin write at a real broker),
 #                           roll (a rolling restart of 30 mock brokers),
+#                           return (all brokers return after a power cut; SCALE="50000 1000000"),
 #                           watch (the cost of looking for sick brokers),
 #                           large (300 brokers, ACLs, HTTP, the start and the shutdown guard)
 #   SCALE="10000 100000 1000000"        partitions of the large clusters; without it failover runs
 #                           on an empty one
-#   BROKERS=30              their brokers; only answers works with another number
+#   BROKERS=30              their brokers; only answers works with another number, and return
+#                           with a rising list ("30 300")
 #   VOTERS="1 3"            the sizes of the quorum in roll (1) and creates (1 3)
 #   LOADS="1 flood write"   only these loads: of creates 1, 16, 64 (clients) and batches; of
 #                           heartbeats default, flood, idle and write (both with 1,000 fetchers)
@@ -30,11 +32,12 @@
 #   WORK=dir                scratch, on the disk that is to be measured (target/bench)
 #   KRAFTD=program          another binary
 #   GENERATE=program        another build of the generator of large clusters
+#   CROWD=program           another build of the mock brokers of return
 #   FLOOR=program           another build of the server that only writes, syncs and responds
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 for name in SCALE VOTERS BROKERS REPEATS IDLE_SECONDS CREATES ROUNDS TOPICS SECONDS_EACH; do
-  [[ ${!name:-1} =~ ^[1-9][0-9]*$ || ($name =~ SCALE|VOTERS && ${!name} =~ ^[0-9\ ]+$) ]] \
+  [[ ${!name:-1} =~ ^[1-9][0-9]*$ || ($name =~ SCALE|VOTERS|BROKERS && ${!name} =~ ^[0-9\ ]+$) ]] \
     || { echo "$name=${!name} must be a positive number, in digits only." >&2; exit 2; }
 done
 target=${CARGO_TARGET_DIR:-target}
@@ -65,6 +68,8 @@ java -Xmx512m -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
   "-Drounds=${ROUNDS:-20}" "-Dtopics=${TOPICS:-10000}" "-Dseconds=${SECONDS_EACH:-10}" \
   "-Dmakes=${MAKES:-kraftd java tuned}" "-Dbroker.settings=${BROKER_SETTINGS:-}" \
   "-Dcreates.voters=${VOTERS:-1 3}" "-Dloads=${LOADS:-}" \
+  "-Dreturn.scale=${SCALE:-50000 1000000}" "-Dreturn.brokers=${BROKERS:-30 300}" \
+  "-Dcrowd=$(realpath -m "${CROWD:-$target/release/examples/crowd}")" \
   "-Dfloor=$(realpath -m "${FLOOR:-$target/release/examples/floor}")" \
   "-Dkeep=${KEEP:+true}" -cp "$work/classes:$jars/*" kraftd.bench.Bench \
   "$kraftd" "$generate" "$jars" "$PWD/compat/java/conf" "$work" "$work/rows.tsv" \

@@ -12,6 +12,9 @@
 //! data. The seed determines everything except the voter and cluster ids, so that both kinds of
 //! controller can start from the same bytes.
 //!
+//! With `DOWN=1`, the cluster has had a power cut: all brokers are fenced, and no partition has a
+//! leader. Its first replica was the last one in sync. The log then has only a no-op record.
+//!
 //! `read` loads a checkpoint in several passes, each with one more stage, and prints the CPU time
 //! (ms) of each pass. This separates the cost of decoding from that of building the image.
 
@@ -25,9 +28,9 @@ use kraftd_core::image::Image;
 use kraftd_core::raft::{ControlRecord as Control, QuorumState};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{
-    BrokerEndpoint, ConfigRecord, ControlRecord, PartitionChangeRecord, PartitionRecord,
-    ProducerIdsRecord, Record, RegisterBrokerRecord, SupportedFeature, TopicRecord,
-    VersionedRecord,
+    BrokerEndpoint, ConfigRecord, ControlRecord, NoOpRecord, PartitionChangeRecord,
+    PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, SupportedFeature,
+    TopicRecord, VersionedRecord,
 };
 use kraftd_core::types::features::{self, MetadataVersion};
 use kraftd_core::types::{
@@ -51,6 +54,7 @@ static PORT: LazyLock<u16> = LazyLock::new(|| {
     let text = std::env::var("BROKER_PORT");
     text.map_or(0, |it| it.parse().expect("BROKER_PORT is a port"))
 });
+static IS_DOWN: LazyLock<bool> = LazyLock::new(|| std::env::var("DOWN").is_ok_and(|it| it == "1"));
 const FIRST_BROKER: i32 = 101;
 const PARTITIONS_A_TOPIC: u32 = 10;
 const RACKS: i32 = 3;
@@ -134,7 +138,7 @@ impl Cluster {
     }
 
     fn partition(&self, topic: &Topic, index: i32, replicas: &[i32]) -> PartitionRecord {
-        PartitionRecord {
+        let online = PartitionRecord {
             partition_id: index,
             topic_id: topic.id,
             replicas: replicas.to_vec(),
@@ -144,6 +148,18 @@ impl Cluster {
             partition_epoch: 5,
             directories: replicas.iter().map(|id| self.directory(*id)).collect(),
             ..PartitionRecord::default()
+        };
+        if !*IS_DOWN {
+            return online;
+        }
+
+        // As Kafka leaves it with ELR, after it has fenced the last replica in sync.
+        PartitionRecord {
+            isr: Vec::new(),
+            leader: -1,
+            eligible_leader_replicas: Some(vec![online.leader]),
+            last_known_elr: Some(vec![online.leader]),
+            ..online
         }
     }
 }
@@ -208,7 +224,7 @@ fn broker(id: i32, directory: Uuid) -> RegisterBrokerRecord {
         }],
         features: features.collect(),
         rack: Some(format!("rack-{}", id % RACKS)),
-        fenced: false,
+        fenced: *IS_DOWN,
         log_dirs: vec![directory],
         ..RegisterBrokerRecord::default()
     }
@@ -325,7 +341,8 @@ fn write_state(
 fn write_log(options: &OpenOptions, id: OffsetAndEpoch, cluster: &Cluster) -> Result<()> {
     let mut builder = BatchBuilder::data(id.offset, EPOCH, TIMESTAMP);
     let version = MetadataVersion::LATEST_PRODUCTION.partition_change_record_version();
-    for topic in cluster.topics.iter().take(CHANGES_MAX as usize) {
+    let changes = if *IS_DOWN { 0 } else { CHANGES_MAX as usize };
+    for topic in cluster.topics.iter().take(changes) {
         let change = PartitionChangeRecord {
             partition_id: 0,
             topic_id: topic.id,
@@ -333,6 +350,9 @@ fn write_log(options: &OpenOptions, id: OffsetAndEpoch, cluster: &Cluster) -> Re
             ..PartitionChangeRecord::default()
         };
         builder.push_record(&Record::from(change).at(version))?;
+    }
+    if *IS_DOWN {
+        builder.push_record(&Record::from(NoOpRecord::default()).at(0))?;
     }
     let end = builder.next_offset();
     let log = options.dir.join(format!("{:020}.log", id.offset.0));

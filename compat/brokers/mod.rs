@@ -5,3 +5,4 @@ mod levels;
 mod life;
 pub(crate) mod log_ends;
 pub(crate) mod segments;
+mod whole_return;

@@ -22,6 +22,12 @@ pub(crate) fn kraftd_path() -> PathBuf {
     std::path::absolute(path).expect("a path")
 }
 
+/// An example of this build, such as `generate`. `make scenes` builds those that a scene needs.
+pub(crate) fn example(name: &str) -> PathBuf {
+    let examples = Path::new(env!("CARGO_BIN_EXE_kraftd")).with_file_name("examples");
+    examples.join(name)
+}
+
 /// The ends of the range of releases that kraftd supports.
 pub(crate) const OLDEST: &str = "3.9.2";
 const NEWEST: &str = "4.4.0";

@@ -199,9 +199,11 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
     }
     check_prerequisites(needs)?;
 
-    // This suite fills its cluster with another program.
-    if shared_tests.iter().any(|test| suite_of(test) == "memory") {
-        output(&mut command("cargo build --example generate"), &[0])?;
+    // These scenes get their large cluster, and its mock brokers, from other programs.
+    let needs_examples = |test: &&str| suite_of(test) == "memory" || test.contains("whole_return");
+    if shared_tests.iter().any(needs_examples) {
+        let mut build = command("cargo build --example generate --example crowd");
+        output(&mut build, &[0])?;
     }
 
     let mut has_passed = true;

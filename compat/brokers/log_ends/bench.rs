@@ -9,7 +9,8 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 
 use super::client::{TIMEOUT, query, until_led};
 use super::metrics::{ACTIVE, OFFLINE, metric, number, until_metric};
-use super::mock::{CUT_EVERY, Mock, connect_patiently};
+use super::mock::{Mock, connect_patiently};
+use super::mock_messages::CUT_EVERY;
 use super::pair::{self, A, B, present, produce};
 use crate::brokers::segments;
 use crate::harness::{

@@ -7,6 +7,7 @@ mod files;
 mod logins;
 mod metrics;
 mod mock;
+mod mock_messages;
 mod ordinary;
 mod pair;
 mod rescues;
