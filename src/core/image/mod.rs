@@ -53,7 +53,7 @@ mod tokens;
 mod topics;
 mod views;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use acls::{Acl, Acls};
@@ -99,6 +99,8 @@ pub struct Image {
     /// The offset of each broker's latest registration. Ignored by comparisons: after loading a
     /// snapshot it is the end of the snapshot.
     registered_at: Arc<BTreeMap<NodeId, Offset>>,
+    /// The registered log directories, each with its broker.
+    directory_owners: Arc<BTreeSet<(Uuid, NodeId)>>,
     controllers: Arc<BTreeMap<NodeId, Controller>>,
     topics: Topics,
     /// The replicas that are known to be empty, by topic id and partition index; see
@@ -189,6 +191,12 @@ impl Image {
     #[must_use]
     pub fn brokers(&self) -> &BTreeMap<NodeId, Arc<Broker>> {
         &self.brokers
+    }
+
+    /// The brokers that have registered this log directory, in ascending order.
+    pub fn owners_of_directory(&self, directory: Uuid) -> impl DoubleEndedIterator<Item = NodeId> {
+        let all_brokers = (directory, NodeId(i32::MIN))..=(directory, NodeId(i32::MAX));
+        self.directory_owners.range(all_brokers).map(|(_, id)| *id)
     }
 
     /// Removes the entries of the brokers that are not registered.

@@ -194,6 +194,7 @@ impl Image {
             cordoned_directories: record.cordoned_log_dirs.clone(),
         };
 
+        self.index_directories(id, &broker.directories);
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
         Arc::make_mut(&mut self.registered_at).insert(id, offset);
         Ok(())
@@ -202,9 +203,24 @@ impl Image {
     fn unregister_broker(&mut self, record: &UnregisterBrokerRecord) -> Result<(), ReplayFault> {
         let id = NodeId(record.broker_id);
         self.check_broker(id, BrokerEpoch(record.broker_epoch))?;
+        self.index_directories(id, &[]);
         Arc::make_mut(&mut self.brokers).remove(&id);
         Arc::make_mut(&mut self.registered_at).remove(&id);
         Ok(())
+    }
+
+    /// Updates `directory_owners`, before broker `id` gets these directories.
+    fn index_directories(&mut self, id: NodeId, directories: &[Uuid]) {
+        let owners = Arc::make_mut(&mut self.directory_owners);
+        for old in self
+            .brokers
+            .get(&id)
+            .iter()
+            .flat_map(|old| &old.directories)
+        {
+            owners.remove(&(*old, id));
+        }
+        owners.extend(directories.iter().map(|directory| (*directory, id)));
     }
 
     /// Checks that the broker is registered with this epoch.
@@ -257,6 +273,11 @@ impl Image {
             other => return Err(invalid_value_error("inControlledShutdown", other)),
         };
 
+        if !record.log_dirs.is_empty() {
+            let id = NodeId(record.broker_id);
+            self.check_broker(id, BrokerEpoch(record.broker_epoch))?;
+            self.index_directories(id, &record.log_dirs);
+        }
         self.change_broker(record.broker_id, record.broker_epoch, |broker| {
             broker.fenced = fenced.unwrap_or(broker.fenced);
             broker.in_controlled_shutdown |= begins_shutdown;

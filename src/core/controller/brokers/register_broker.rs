@@ -1,7 +1,7 @@
 //! BrokerRegistration (KIP-631, KIP-858, KIP-966): validates a starting broker, removes its
 //! previous incarnation from the ISRs, and gives it a broker epoch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use kafka_protocol::messages::{BrokerRegistrationRequest, BrokerRegistrationResponse};
 
@@ -232,23 +232,9 @@ fn check_directories(
         return Err(invalid_registration("Duplicate directory ID in request"));
     }
 
-    // Only the requested directories go into the map: sorting those of all brokers would take
-    // longer than the rest of the registration.
-    let mut directory_owners = BTreeMap::new();
-    for broker in view
-        .image
-        .brokers()
-        .values()
-        .filter(|broker| broker.id != id)
-    {
-        let taken = broker
-            .directories
-            .iter()
-            .filter(|directory| directories.contains(directory));
-        directory_owners.extend(taken.map(|directory| (*directory, broker.id)));
-    }
     for directory in &request.log_dirs {
-        if let Some(owner) = directory_owners.get(directory) {
+        let mut owners = view.image.owners_of_directory(*directory);
+        if let Some(owner) = owners.rfind(|owner| *owner != id) {
             let directory = base64url(*directory);
             return Err(invalid_registration(format!(
                 "Broker {owner} is already registered with directory {directory}"

@@ -97,10 +97,16 @@ impl Sessions {
             && self.has_session(broker.id, broker.epoch, view.now.instant, half_session_ms)
     }
 
-    /// Whether the broker's registered process may have ended: this controller has state for the
-    /// broker, but no recent heartbeat from it.
-    pub(in crate::controller) fn may_have_stopped(&self, view: &View<'_>, broker: &Broker) -> bool {
-        self.states.contains_key(&broker.id) && !self.has_recent_heartbeat(view, broker)
+    /// The ids of the brokers whose registered processes may have ended: this controller has state
+    /// for them, but no recent heartbeat.
+    pub(in crate::controller) fn possibly_stopped_brokers(
+        &self,
+        view: &View<'_>,
+    ) -> impl Iterator<Item = i32> {
+        let brokers = self.states.keys().filter_map(|id| view.image.broker(*id));
+        brokers
+            .filter(|broker| !self.has_recent_heartbeat(view, broker))
+            .map(|broker| broker.id.0)
     }
 
     /// Records that another process wants this broker's id, so the registered process has probably

@@ -29,6 +29,7 @@ pub use self::report::{Difference, RehearsalCounts, Report};
 use super::brokers::handover::Handovers;
 use super::brokers::sessions::Sessions;
 use super::dispatch::decide;
+use super::safeguards::Safeguards;
 use super::{Context, Reply, Settings, SoftState, View};
 use crate::image::Image;
 use crate::image::replayer::{BadRecord, OnFault, Replayer};
@@ -36,7 +37,7 @@ use crate::records::batch::Batch;
 use crate::records::control::ControlRecord;
 use crate::records::rescue::Rescue;
 use crate::records::{Record, VersionedRecord};
-use crate::types::{NodeId, Now, Offset};
+use crate::types::{Instant, NodeId, Now, Offset};
 
 /// kraftd writes a large decision in steps of at least this many records, with NoOpRecords between
 /// them.
@@ -557,6 +558,10 @@ impl Rehearsal {
         broker_record: &LoggedRecord,
         changes: &[LoggedRecord],
     ) -> BrokerDecisionCandidate {
+        // The safeguards would otherwise collect state for each broker of the log, and search all
+        // of it at each registration and unfencing.
+        self.soft.safeguards = Safeguards::new(&self.settings, &Image::empty(), Instant(0));
+
         let first_offset = changes.first().unwrap_or(broker_record).offset;
         let mut candidates = Vec::new();
         for request in

@@ -58,12 +58,8 @@ pub(in crate::controller) struct ReplacedDiskRule<'a> {
 
 impl<'a> ReplacedDiskRule<'a> {
     pub(in crate::controller) fn new(view: &View<'a>, sessions: &Sessions) -> Self {
-        let brokers = view.image.brokers().values();
         Self {
-            absent_brokers: brokers
-                .filter(|broker| sessions.may_have_stopped(view, broker))
-                .map(|broker| broker.id.0)
-                .collect(),
+            absent_brokers: sessions.possibly_stopped_brokers(view).collect(),
             rules: ElectionRules::new(SafeguardPolicy::of(view)),
             election_configs: ElectionConfigs::new(view),
             trusted_brokers: SafeguardPolicy::of(view).trusted_disks(),
