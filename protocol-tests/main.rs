@@ -9,4 +9,5 @@ mod power;
 mod program;
 mod raft;
 mod recorded;
+mod returning_brokers;
 mod tidy;

@@ -21,6 +21,7 @@ pub fn decide(
     request: Request,
 ) -> Result<Decision, ApiError> {
     soft.safeguards.on_request(view, &request);
+    soft.handovers.on_request(&request);
 
     match request {
         Request::AllocateProducerIds(body) => producer_ids::decide(view, &body),

@@ -278,18 +278,21 @@ impl Image {
         .take(match_count)
     }
 
-    /// The partitions without a leader that have a replica on a broker for which `is_wanted_broker`
-    /// is true, from a position to the end.
-    pub fn partitions_without_leader_from(
+    /// The partitions without a leader that have a replica on `broker`, from a position to the end.
+    pub fn leaderless_partitions_on_from(
         &self,
-        is_wanted_broker: impl Fn(NodeId) -> bool,
+        broker: NodeId,
         from: ScanPosition,
     ) -> impl Iterator<Item = (ScanPosition, FoundPartition<'_>)> {
-        self.scan_from(RowFilter::LedBy(NodeId::NONE), from, move |partition| {
-            partition
-                .replicas()
-                .iter()
-                .any(|id| is_wanted_broker(NodeId(*id)))
+        // Read the smaller set. After a power cut, no partition of any broker has a leader.
+        let replica_count = self.topics.tallies.kept_replica_count(broker.0);
+        let row_filter = if self.leaderless_count() < replica_count {
+            RowFilter::LedBy(NodeId::NONE)
+        } else {
+            RowFilter::Involving(broker)
+        };
+        self.scan_from(row_filter, from, move |partition| {
+            partition.leader() == NodeId::NONE.0 && partition.has_replica(broker.0)
         })
     }
 
@@ -374,13 +377,13 @@ impl Image {
         broker: NodeId,
         from: ScanPosition,
     ) -> Option<ScanPosition> {
-        let is_in_isr = |partition: Partition<'_>| {
-            RowFilter::Involving(broker).admits(partition.row)
-                && partition.isr().contains(&broker.0)
-        };
+        if self.topics.tallies.isr_memberships(broker.0) == 0 {
+            return None;
+        }
         let find_from = |start| {
-            let mut matches = self.scan_from(RowFilter::LedBy(NodeId::NONE), start, is_in_isr);
-            matches.next().map(|(position, _)| position)
+            let mut leaderless = self.leaderless_partitions_on_from(broker, start);
+            let first = leaderless.find(|(_, found)| found.state.isr().contains(&broker.0));
+            first.map(|(position, _)| position)
         };
 
         match find_from(from) {

@@ -20,6 +20,10 @@
 //!   After a controller failover, the broker's next heartbeat continues the shutdown.
 //! * Unfencing changes the registration first, too, so that the broker can lead all partitions that
 //!   become leaderless later. A controller that takes over checks all leaderless partitions once.
+//! * The Java controller checks all leaderless partitions at each unfencing. If they need several
+//!   steps, kraftd checks only those of the broker, or a cluster's return would cost brokers times
+//!   partitions. The others can change only after a request such as a new config, so the first
+//!   unfencing after such a request queues one check of all.
 //! * Failed log directories are removed from the registration last. Brokers report them with every
 //!   heartbeat, so a controller that takes over is notified again.
 //! * A task belongs to one incarnation of its broker, and ends when a new incarnation registers.
@@ -30,11 +34,11 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::sessions::Sessions;
-use crate::controller::View;
 use crate::controller::partitions::leaders::{
     self, BrokerChange, PARTITION_CHECKS_PER_STEP_MAX, registration_change,
 };
 use crate::controller::safeguards::DecisionDraft;
+use crate::controller::{Request, View};
 use crate::image::{Broker, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset, Uuid};
@@ -46,7 +50,8 @@ enum HandoverGoal {
     Fence,
     /// Move all leaders away from the broker, for its controlled shutdown (KIP-841).
     Shutdown,
-    /// Elect leaders for leaderless partitions, because the broker was unfenced or stays unfenced.
+    /// Elect leaders for the broker's leaderless partitions, because it was unfenced or stays
+    /// unfenced.
     Elect,
     /// Remove failed log directories of the broker (KIP-858).
     RemoveDirectories(Vec<Uuid>),
@@ -84,6 +89,8 @@ const COMMIT_WAIT_MS: u64 = 25;
 #[derive(Clone, Debug, Default)]
 pub struct Handovers {
     tasks: VecDeque<HandoverTask>,
+    /// Whether a request may have made an election possible without running it.
+    may_have_missed_elections: bool,
 }
 
 /// The value of `fenced` in a BrokerRegistrationChangeRecord that fences the broker.
@@ -100,7 +107,21 @@ impl Handovers {
         let task = has_leaderless.then(|| HandoverTask::new(None, HandoverGoal::Elect));
         Self {
             tasks: task.into_iter().collect(),
+            may_have_missed_elections: false,
         }
+    }
+
+    /// Called before the controller handles any request. As in Kafka, a change of configs, replicas
+    /// or directories can leave an election to the next unfencing of any broker.
+    pub(in crate::controller) const fn on_request(&mut self, request: &Request) {
+        self.may_have_missed_elections |= matches!(
+            request,
+            Request::AlterConfigs(_)
+                | Request::IncrementalAlterConfigs(_)
+                | Request::UpdateFeatures(_)
+                | Request::AlterPartitionReassignments(_)
+                | Request::AssignReplicasToDirs(_)
+        );
     }
 
     pub(in crate::controller) fn has_tasks(&self) -> bool {
@@ -169,10 +190,20 @@ impl Handovers {
 
         let mut task = self.take_or_create_task(broker, HandoverGoal::Elect);
         let cause = BrokerChange::Unfencing(broker.id);
-        let next_position = elect_leaderless(view, cause, true, ScanPosition::default(), records);
+        if view.image.leaderless_count() < view.settings.changes_per_step {
+            // As in the Java controller, a partition's ELR may change even if it gets no leader.
+            leaders::update(view, cause, view.image.partitions_without_leader(), records);
+            return true;
+        }
+
+        let next_position =
+            elect_leaderless_of(view, broker.id, cause, ScanPosition::default(), records);
         if let Some(position) = next_position {
             task.position = position;
             self.tasks.push_back(task);
+        }
+        if std::mem::take(&mut self.may_have_missed_elections) {
+            self.queue_leaderless_elections();
         }
         next_position.is_none()
     }
@@ -291,13 +322,10 @@ impl Handovers {
                     next_position
                 }
             }
-            (broker, _) => elect_leaderless(
-                view,
-                BrokerChange::Unfenced,
-                broker.is_some(),
-                task.position,
-                records,
-            ),
+            (Some((id, _)), HandoverGoal::Elect) => {
+                elect_leaderless_of(view, id, BrokerChange::Unfenced, task.position, records)
+            }
+            (None, _) => elect_all_leaderless(view, task.position, records),
         };
         if let Some(position) = next_position {
             task.position = position;
@@ -519,24 +547,36 @@ fn directory_removal_record(
     Some(change)
 }
 
-/// Runs one step of elections for leaderless partitions. Without `checks_all`, it checks only the
-/// partitions that an active broker could lead. `checks_all` is set when a broker was unfenced: as
-/// in the Java controller, the ELR of a partition may then change even if the partition gets no
-/// leader.
-fn elect_leaderless(
+/// Runs one step of elections for the leaderless partitions that have a replica on broker `id`.
+fn elect_leaderless_of(
     view: &View<'_>,
+    id: NodeId,
     cause: BrokerChange,
-    checks_all: bool,
     from: ScanPosition,
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
-    let may_lead = |id| checks_all || view.image.broker(id).is_some_and(Broker::is_active);
-    let leaderless_partitions = view.image.partitions_without_leader_from(may_lead, from);
+    // A deferred election writes no record, but costs as much as one.
+    let checks_max = view.settings.changes_per_step;
+    let partitions = view.image.leaderless_partitions_on_from(id, from);
+    leaders::update_slice(view, cause, partitions, checks_max, records)
+}
+
+/// Runs one step of elections for the leaderless partitions that an active broker could lead.
+fn elect_all_leaderless(
+    view: &View<'_>,
+    from: ScanPosition,
+    records: &mut DecisionDraft<'_>,
+) -> Option<ScanPosition> {
+    let image = view.image;
+    let partitions = image
+        .partitions_with_leader_from(NodeId::NONE, from)
+        .filter(|(_, found)| found.state.replicas().iter().any(|id| image.is_active(*id)));
+    let checks_max = PARTITION_CHECKS_PER_STEP_MAX;
     leaders::update_slice(
         view,
-        cause,
-        leaderless_partitions,
-        PARTITION_CHECKS_PER_STEP_MAX,
+        BrokerChange::Unfenced,
+        partitions,
+        checks_max,
         records,
     )
 }

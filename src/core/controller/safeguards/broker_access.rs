@@ -25,6 +25,9 @@ const BATCH_PARTITIONS_PER_QUERY_MAX: usize = 200;
 const BATCH_ANSWER_TIMEOUTS: u64 = 5;
 /// How long the next query to a broker waits for the answer to the previous one.
 const ANSWER_TIMEOUT_MS: u64 = 2_000;
+/// A backlog of the controller pauses the wait for a broker only once it is this old. A shorter one
+/// is part of every comparison.
+const BACKLOG_MS_MIN: u64 = 1_000;
 /// Each consecutive failure of a query extends the backoff by this time. The first
 /// queries can fail because a broker opens its ports only after its unfencing.
 const RETRY_BACKOFF_STEP_MS: u64 = 20;
@@ -97,9 +100,11 @@ struct BrokerQueryState {
     access: QueryAbility,
     /// Whether our credentials and permissions worked the last time that we reached the broker.
     has_worked: bool,
-    /// The partitions for the next log query to this broker, each with the log details to ask for.
-    /// With none, the query asks only for the start and end offsets of the log.
-    pending: BTreeMap<PartitionKey, Vec<Question>>,
+    /// The partitions for the next log queries to this broker.
+    pending: BTreeSet<PartitionKey>,
+    /// The log details to ask for. For the other partitions in `pending`, a query asks only for the
+    /// start and end offsets of the log.
+    pending_details: BTreeMap<PartitionKey, Vec<Question>>,
     /// The questions for batches. They wait apart, so that a backlog of them does not delay the
     /// elections that need none.
     pending_batches: BTreeMap<PartitionKey, Vec<Question>>,
@@ -112,6 +117,8 @@ struct BrokerQueryState {
     missed_election_at: Option<Instant>,
     next_query_at: Instant,
     next_batch_query_at: Instant,
+    /// When an answer last had a log.
+    last_log_at: Option<Instant>,
     /// When an answer last had a batch.
     last_batch_at: Option<Instant>,
     consecutive_failures: u64,
@@ -131,6 +138,10 @@ pub(in crate::controller) struct BrokerLogQueries {
     pub starting_until: BTreeMap<NodeId, Instant>,
     /// The queries that the node has yet to send to the brokers.
     pub outgoing_queries: Vec<LogQuery>,
+    /// When the first query that waits for further partitions must be sent.
+    pub lingering_until: Option<Instant>,
+    /// Until when [`Self::count_backlog`] has counted.
+    backlog_counted_until: Instant,
 }
 
 impl BrokerLogQueries {
@@ -162,12 +173,19 @@ impl BrokerLogQueries {
         question: Option<Question>,
     ) {
         let state = self.state_mut(broker);
-        let pending = match question {
-            Some(Question::Batch(_)) => &mut state.pending_batches,
-            _ => &mut state.pending,
+        let pending = if matches!(question, Some(Question::Batch(_))) {
+            &mut state.pending_batches
+        } else {
+            state.pending.insert(key);
+            &mut state.pending_details
         };
-        let questions = pending.entry(key).or_default();
-        questions.extend(question.filter(|new| !questions.contains(new)));
+
+        if let Some(question) = question {
+            let questions = pending.entry(key).or_default();
+            if !questions.contains(&question) {
+                questions.push(question);
+            }
+        }
     }
 
     /// Forgets the brokers that are no longer registered, and the query state of ended epochs.
@@ -222,14 +240,37 @@ impl BrokerLogQueries {
         })
     }
 
+    /// Pauses the wait for each broker whose query our own backlog has delayed since the last call.
+    /// `backlog_since` is the time since which elections have waited for their checks, if they do.
+    pub(super) fn count_backlog(&mut self, view: &View<'_>, backlog_since: Option<Instant>) {
+        let now = view.now.instant;
+        let counted_until = std::mem::replace(&mut self.backlog_counted_until, now);
+        let backlog_since = backlog_since.map_or(now, |since| since.plus_ms(BACKLOG_MS_MIN));
+
+        for (id, period) in &mut self.unfenced_periods {
+            let delayed_since = match self.brokers.get(id) {
+                // We send a broker one query at a time, however quickly it answers.
+                Some(state) if state.is_answering_a_long_queue(now) => counted_until,
+                // While the broker owes an answer, or after a failure, the time is its own.
+                Some(state) => backlog_since.max(state.next_query_at),
+                None => backlog_since,
+            };
+            period.pause(delayed_since.max(counted_until), now);
+        }
+    }
+
     /// Queues a query about the pending partitions for each broker that is ready for the next one.
+    /// A query that is not full first waits `linger_ms` for further partitions.
     /// `answer_state` tells what a broker has answered about a partition so far.
     pub(super) fn queue_queries<'a>(
         &mut self,
         view: &View<'_>,
+        linger_ms: u64,
         answer_state: impl Fn(&Broker, PartitionKey) -> LogAnswerState<'a>,
     ) {
         let now = view.now.instant;
+        self.lingering_until = None;
+
         for (id, state) in &mut self.brokers {
             let is_idle = state.pending.is_empty() && state.pending_batches.is_empty();
             if now < state.next_query_at || is_idle {
@@ -238,6 +279,15 @@ impl BrokerLogQueries {
             let Some(broker) = view.image.broker(*id) else {
                 continue;
             };
+
+            let is_full = state.pending.len() >= state.detailed_partitions_max
+                || !state.pending_batches.is_empty();
+            let linger_end = state.next_query_at.plus_ms(linger_ms);
+            if !is_full && now < linger_end {
+                let first_end = self.lingering_until.get_or_insert(linger_end);
+                *first_end = linger_end.min(*first_end);
+                continue;
+            }
 
             let partitions =
                 state.take_partitions_for_next_query(view, |key| answer_state(broker, key));
@@ -347,7 +397,7 @@ impl BrokerLogQueries {
         let backoff_ms =
             RETRY_BACKOFF_MS_MAX.min(state.consecutive_failures * RETRY_BACKOFF_STEP_MS);
         state.next_query_at = now.plus_ms(backoff_ms);
-        state.record_batches(now, answer);
+        state.record_progress(now, answer);
 
         let access = match &answer.ends {
             Err(QueryFailure::Failed(error)) => {
@@ -478,6 +528,12 @@ impl BrokerLogQueries {
 }
 
 impl BrokerQueryState {
+    /// Whether the broker answers in time, and a full query already waits for its turn.
+    fn is_answering_a_long_queue(&self, now: Instant) -> bool {
+        let is_recent = |at| now.since(at) < ANSWER_TIMEOUT_MS;
+        self.pending.len() >= PARTITIONS_PER_QUERY_MAX && self.last_log_at.is_some_and(is_recent)
+    }
+
     /// Removes as many pending partitions as fit into one query, and returns those about which the
     /// broker has something new to answer.
     fn take_partitions_for_next_query<'a>(
@@ -494,8 +550,9 @@ impl BrokerQueryState {
         let mut selected = BTreeMap::new();
         while selected.len() < PARTITIONS_PER_QUERY_MAX
             && detailed_left > 0
-            && let Some((key, questions)) = self.pending.pop_first()
+            && let Some(key) = self.pending.pop_first()
         {
+            let questions = self.pending_details.remove(&key).unwrap_or_default();
             if let Some(questions) = answer_state(key).questions_to_send(questions) {
                 detailed_left -= usize::from(!questions.is_empty());
                 selected.insert(key, questions);
@@ -522,13 +579,17 @@ impl BrokerQueryState {
     }
 
     /// Allows the next query for batches once `answer` has ended the previous one, and notes
-    /// whether it has brought any.
-    fn record_batches(&mut self, now: Instant, answer: &LogAnswer) {
+    /// whether it has brought any logs or batches.
+    fn record_progress(&mut self, now: Instant, answer: &LogAnswer) {
         if asks_for_batches(&answer.query) {
             self.next_batch_query_at = now;
         }
 
         let logs = answer.ends.iter().flatten().flatten();
+        if logs.clone().next().is_some() {
+            self.last_log_at = Some(now);
+        }
+
         let mut details = logs.filter_map(|log| log.details.as_deref());
         if details.any(|details| !details.batches.is_empty()) {
             self.last_batch_at = Some(now);

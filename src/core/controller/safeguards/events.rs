@@ -323,6 +323,9 @@ impl Safeguards {
     ) -> PeriodicStepOutcome {
         let now = view.now.instant;
         let mut outcome = PeriodicStepOutcome::default();
+        if has_handover && self.comparisons.due() <= now {
+            self.comparisons.on_step_postponed(now);
+        }
 
         // While a broker's leaders are moved over several steps for its fencing, it still looks
         // active. So the log comparison and the failover of sick brokers, which choose leaders,

@@ -70,7 +70,8 @@
 //! These stay on with `kraftd.protections.enable=false`, as does `held_brokers` in this folder.
 //!
 //! * `brokers/handover.rs` moves a broker's leaders in steps. A new active controller finishes
-//!   those steps: it tries at once to elect leaders for the partitions without one.
+//!   those steps: it tries at once to elect leaders for the partitions without one. If these are
+//!   many, an unfencing checks only those of its broker.
 //! * `brokers/heartbeat.rs` unfences a broker that reports a failed directory one heartbeat later,
 //!   and `partitions/assign_dirs.rs` elects no replica that is assigned to such a directory.
 //! * `brokers/register_broker.rs` lets a cleanly stopped broker register again at once below

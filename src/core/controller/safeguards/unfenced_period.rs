@@ -23,12 +23,33 @@ pub(super) struct UnfencedPeriod {
     pub is_unresponsive: bool,
     /// The broker was unresponsive in its previous unfenced period, and has not answered since.
     pub was_unresponsive: bool,
+    /// For how long the controller's own backlog has delayed its queries to the broker.
+    paused_ms: u64,
+    /// The end of the last such delay.
+    paused_until: Instant,
 }
 
 impl UnfencedPeriod {
+    /// Records that the controller's backlog has delayed a query to the broker between these times.
+    pub(super) fn pause(&mut self, from: Instant, now: Instant) {
+        let from = from.max(self.unfenced_at.unwrap_or_default());
+        if from < now {
+            self.paused_ms += now.since(from);
+            self.paused_until = now;
+        }
+    }
+
+    /// When a wait for the broker ends that begins at `start`, and takes `wait_ms` without the
+    /// pauses. Only the sum of the pauses is known, so they count as if they were contiguous.
+    pub(super) fn end_of_wait(&self, start: Instant, wait_ms: u64) -> Instant {
+        let paused_ms = self.paused_ms.min(self.paused_until.since(start));
+        start.plus_ms(wait_ms).plus_ms(paused_ms)
+    }
+
     /// Begins the broker's next unfenced period.
     pub(super) fn on_unfenced(&mut self, now: Instant) {
         self.unfenced_at = Some(now);
+        self.paused_ms = 0;
         self.was_unresponsive = std::mem::take(&mut self.is_unresponsive);
     }
 

@@ -69,6 +69,11 @@ fn scans_keep_the_order_from_any_position() {
         let members = each(&image, |it| it.isr().contains(&id.0));
         let scan = |from| image.partitions_with_leader_from(id, from);
         assert_eq!(keys(scan(start)), led);
+        let offline = each(&image, |it| it.leader() < 0 && it.has_replica(id.0));
+        assert_eq!(
+            keys(image.leaderless_partitions_on_from(id, start)),
+            offline
+        );
         assert_eq!(
             keys(image.partitions_with_isr_or_elr_member_from(id, start)),
             members

@@ -388,6 +388,31 @@ fn topic_without_electable_replicas_is_passed() {
 }
 
 #[test]
+fn unfencing_among_many_offline_partitions_checks_all_only_after_a_change() {
+    let mut world = World::with_brokers(&[1, 2, 3, 4]);
+    let left_by_1 = PartitionRecord {
+        isr: vec![1],
+        leader: -1,
+        ..on(&[1, 2])
+    };
+    for id in [1, 3, 4] {
+        world.change(id, |it| it.fenced = 1);
+    }
+    world.topics(&left_by_1, CHANGES_PER_STEP / 2);
+
+    assert_eq!(world.beat(3, |_| {}).unwrap().records.len(), 1);
+    assert!(!world.soft.handovers.has_tasks());
+
+    // The Java controller would now elect broker 2 at the unfencing of any broker.
+    world.alter_default("unclean.leader.election.enable", Some("true"));
+    world.steps();
+    assert_eq!(world.led_by(2), 0);
+    world.beat(4, |_| {}).unwrap();
+    world.steps();
+    assert_eq!(world.led_by(2), world.image.partition_count());
+}
+
+#[test]
 fn unfencing_clears_obsolete_elrs() {
     let mut world = World::with_brokers(&[1, 2, 3]);
     let enough_in_sync = PartitionRecord {

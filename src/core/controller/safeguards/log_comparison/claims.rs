@@ -132,7 +132,7 @@ impl Safeguards {
         let comparator = LogComparator::new(view, &self.directory_assignments);
         let mut leaderless = view
             .image
-            .partitions_without_leader_from(|replica| replica == id, ScanPosition::default());
+            .leaderless_partitions_on_from(id, ScanPosition::default());
         leaderless.any(|(_, partition)| {
             let choice = self.comparisons.deferred_choice(&comparator, partition);
             choice.is_some_and(|choice| choice.broker == id.0)
@@ -149,9 +149,7 @@ impl Safeguards {
         draft: &mut DecisionDraft<'_>,
     ) -> Option<ScanPosition> {
         let comparator = LogComparator::new(view, &self.directory_assignments);
-        let leaderless = view
-            .image
-            .partitions_without_leader_from(|replica| replica == id, from);
+        let leaderless = view.image.leaderless_partitions_on_from(id, from);
 
         for (checked, (position, partition)) in leaderless.enumerate() {
             if draft.len() >= view.settings.changes_per_step

@@ -180,6 +180,8 @@ impl<'a> LogComparator<'a> {
             } else {
                 deadlines.is_awaited(broker, can_lead)
             };
+            let has_time_left = has_time_left
+                || (can_lead && deadlines.has_time_after_pauses(broker, awaits_all_replicas));
             Some(CandidateReplica {
                 broker: id,
                 can_lead,

@@ -1,11 +1,17 @@
 //! Manages all elections that wait for a log comparison, from their deferral to their records.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+
+use foldhash::fast::FixedState;
+use indexmap::IndexMap;
+use smallvec::SmallVec;
 
 use super::comparator::{DeferredElectionValidity, LogComparator};
 use super::ending::{ComparisonCounts, ComparisonEnding};
 use super::gate::{BrokerHistory, ComparisonGate, DeferredElection, PossiblyUncleanShutdown};
+use super::pacing::{self, SweepBackoff};
 use super::verdict::ComparisonVerdict;
 use super::waiting_election::{PendingClaim, WaitingElection};
 use crate::controller::partitions::election::{ElectionBasis, LeaderChoice};
@@ -17,12 +23,6 @@ use crate::records::{Record, VersionedRecord};
 use crate::types::log_end::{ANY_LEADER_EPOCH, LogAnswer, LogQuery, NoLogEnd, Wanted};
 use crate::types::{BrokerNote, Instant, NodeId, Note, NoteKind};
 
-/// The shortest interval between two periodic checks of all elections that wait for a log
-/// comparison.
-const ELECTION_RECHECK_INTERVAL_MS: u64 = 100;
-/// The interval between the periodic checks of all deferred elections grows by a millisecond for
-/// this many such elections.
-const ELECTIONS_PER_EXTRA_RECHECK_MS: usize = 200;
 /// How many deferred elections, and how many brokers that we cannot query, are reported to `kraftd
 /// status`.
 const TEXT_NOTES_MAX: usize = 10;
@@ -61,11 +61,17 @@ pub(crate) struct LogComparisons {
     history: Arc<BrokerHistory>,
     is_disabled: bool,
     session_ms: u64,
-    waiting: BTreeMap<PartitionKey, WaitingElection>,
+    /// After a power cut, this has every partition. The boxes keep the growth of the map quick.
+    waiting: IndexMap<PartitionKey, Box<WaitingElection>, FixedState>,
     /// The partitions whose deferred elections the next controller steps will check.
     check_queue: VecDeque<PartitionKey>,
-    /// When all waiting elections are next added to `check_queue`.
+    /// Since when new elections or answers have waited for their checks, or a handover has kept
+    /// the checks from running. `None` once `check_queue` is empty.
+    backlog_since: Option<Instant>,
+    /// When all waiting elections are next added to `check_queue`, unless `sweep_backoff` ends
+    /// later.
     next_sweep_at: Instant,
+    sweep_backoff: SweepBackoff,
     /// Whether we can query each broker's logs. The log comparison checks the credentials, and the
     /// detection of sick brokers relies on the result too.
     pub(in crate::controller::safeguards) access: BrokerLogQueries,
@@ -116,9 +122,11 @@ impl LogComparisons {
             history: Arc::new(history),
             is_disabled: false,
             session_ms: settings.session_timeout_ms,
-            waiting: BTreeMap::new(),
+            waiting: IndexMap::default(),
             check_queue: VecDeque::new(),
+            backlog_since: None,
             next_sweep_at: Instant::NEVER,
+            sweep_backoff: SweepBackoff::default(),
             access,
             example_partitions: BTreeMap::new(),
             awaited_by: BTreeMap::new(),
@@ -140,6 +148,7 @@ impl LogComparisons {
             image: view.image,
             settings: view.settings,
             history: Arc::clone(&self.history),
+            is_enabled: OnceCell::new(),
         })
     }
 
@@ -159,10 +168,21 @@ impl LogComparisons {
     /// When [`Self::step`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
         if self.check_queue.is_empty() {
-            self.next_sweep_at
+            let queries_due = self.access.lingering_until.unwrap_or(Instant::NEVER);
+            self.sweep_due().min(queries_due)
         } else {
             Instant(0)
         }
+    }
+
+    fn sweep_due(&self) -> Instant {
+        let backoff_end = self.sweep_backoff.end(self.waiting.len());
+        self.next_sweep_at.max(backoff_end)
+    }
+
+    /// Records that [`Self::step`] is due, but must wait for other work of the controller.
+    pub(in crate::controller) fn on_step_postponed(&mut self, now: Instant) {
+        self.backlog_since.get_or_insert(now);
     }
 
     /// Records that a new process of broker `id` registers, and how the previous one shut down.
@@ -278,11 +298,15 @@ impl LogComparisons {
             view.now.instant.plus_ms(comparator.base_wait_ms)
         };
 
+        if self.waiting.is_empty() {
+            self.sweep_backoff.swept_at = view.now.instant;
+        }
+
         // A broker may have returned, so a paused comparison starts again at once.
-        let previous = self.waiting.remove(&deferred.key).filter(|previous| {
+        let previous = self.waiting.get_mut(&deferred.key).filter(|previous| {
             previous.leader_epoch == deferred.leader_epoch && previous.repeats_at.is_none()
         });
-        let mut election = match previous {
+        let election = match previous {
             // Keep the replica that Kafka would have elected first while it runs, since it would be
             // the leader by now.
             Some(previous)
@@ -293,15 +317,11 @@ impl LogComparisons {
                 ) =>
             {
                 // If a replaced disk has blocked the election until now, this starts its timeout.
-                let deadline = previous.deadline.min(deadline);
-                WaitingElection {
-                    deadline,
-                    ..previous
-                }
+                previous.deadline = previous.deadline.min(deadline);
+                previous
             }
             previous => {
-                self.check_queue.push_back(deferred.key);
-                WaitingElection {
+                let election = Box::new(WaitingElection {
                     leader_epoch: deferred.leader_epoch,
                     choice: deferred.choice,
                     deadline,
@@ -309,10 +329,15 @@ impl LogComparisons {
                     is_requested: false,
                     denied_at: None,
                     repeats_at: None,
-                    answers: previous
-                        .map(|previous| previous.answers)
-                        .unwrap_or_default(),
-                }
+                    answers: match previous {
+                        Some(previous) => std::mem::take(&mut previous.answers),
+                        None => SmallVec::new(),
+                    },
+                });
+                self.check_queue.push_back(deferred.key);
+                self.backlog_since.get_or_insert(view.now.instant);
+                let entry = self.waiting.entry(deferred.key);
+                entry.insert_entry(election).into_mut()
             }
         };
 
@@ -320,7 +345,6 @@ impl LogComparisons {
             election.is_requested = true;
             election.deadline = election.deadline.min(client_deadline);
         }
-        self.waiting.insert(deferred.key, election);
     }
 
     /// Records a broker's answer, and schedules a check of the elections that it concerns. The
@@ -338,6 +362,7 @@ impl LogComparisons {
                 .on_sick_broker_query_answer(view, broker, answer);
             return;
         }
+        self.access.count_backlog(view, self.backlog_since);
         self.access.on_comparison_answer(view, broker, answer);
 
         let refused_in_epoch = &mut Arc::make_mut(&mut self.history).refused_in_epoch;
@@ -365,11 +390,20 @@ impl LogComparisons {
             }
 
             match result {
-                Ok(log) => election.record_answer(broker, log.clone()),
+                Ok(log) => {
+                    self.sweep_backoff.answered_at = now;
+                    election.record_answer(broker, log.clone());
+
+                    // One log cannot be compared with anything yet.
+                    if election.answers.len() == 1 && !election.is_on_hold() {
+                        continue;
+                    }
+                }
                 Err(NoLogEnd::Denied) => election.denied_at = Some(now),
                 Err(_) => continue,
             }
             self.check_queue.push_back(key);
+            self.backlog_since.get_or_insert(now);
         }
         self.queue_queries(view);
     }
@@ -384,9 +418,11 @@ impl LogComparisons {
         draft: &mut DecisionDraft<'_>,
     ) {
         let view = comparator.view;
+        let now = view.now.instant;
+        self.access.count_backlog(view, self.backlog_since);
 
-        // An empty queue means that the periodic check of all deferred elections is due.
-        if self.check_queue.is_empty() {
+        if self.check_queue.is_empty() && self.sweep_due() <= now {
+            self.sweep_backoff.swept_at = now;
             self.check_queue = self.waiting.keys().copied().collect();
             self.example_partitions
                 .retain(|_, key| self.waiting.contains_key(key));
@@ -408,12 +444,15 @@ impl LogComparisons {
             self.advance_election(comparator, key, writer, draft);
         }
 
-        if self.check_queue.is_empty() && !self.waiting.is_empty() {
-            let interval_ms = ELECTION_RECHECK_INTERVAL_MS
-                + (self.waiting.len() / ELECTIONS_PER_EXTRA_RECHECK_MS) as u64;
-            self.next_sweep_at = self
-                .next_sweep_at
-                .min(view.now.instant.plus_ms(interval_ms));
+        if self.check_queue.is_empty() {
+            self.backlog_since = None;
+            self.check_queue.shrink_to_fit();
+            if self.waiting.is_empty() {
+                self.waiting.shrink_to_fit();
+            } else {
+                let interval_ms = pacing::sweep_interval_ms(self.waiting.len());
+                self.next_sweep_at = self.next_sweep_at.min(now.plus_ms(interval_ms));
+            }
         }
         self.queue_queries(view);
     }
@@ -450,7 +489,7 @@ impl LogComparisons {
             .filter(|found| found.state.leader() < 0)
         else {
             // The partition was deleted, or has got a leader in another way.
-            self.waiting.remove(&key);
+            self.waiting.swap_remove(&key);
             return;
         };
 
@@ -500,7 +539,7 @@ impl LogComparisons {
                 ending.elect(comparator, &mut self.access, &mut self.counts, draft);
             }
         }
-        self.waiting.remove(&key);
+        self.waiting.swap_remove(&key);
     }
 
     /// The replica whose claim must outlast the wait, if the election of `found` waits for a log
@@ -577,13 +616,15 @@ impl LogComparisons {
 
     /// Builds the outgoing log queries for the elections that still wait for a log comparison.
     fn queue_queries(&mut self, view: &View<'_>) {
-        self.access
-            .queue_queries(view, |broker, key| match self.waiting.get(&key) {
+        let linger_ms = pacing::query_linger_ms(self.waiting.len());
+        self.access.queue_queries(view, linger_ms, |broker, key| {
+            match self.waiting.get(&key) {
                 Some(election) if self.history.can_query(view.settings, broker) => election
                     .answer_of(broker)
                     .map_or(LogAnswerState::Unanswered, LogAnswerState::Answered),
                 _ => LogAnswerState::NotNeeded,
-            });
+            }
+        });
     }
 
     /// The brokers for whose answers an election is waiting at this moment.

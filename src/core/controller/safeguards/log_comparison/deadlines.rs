@@ -14,6 +14,9 @@
 //! longer than 5 minutes. A requested election, and one for a topic that allows unclean elections,
 //! waits only for the base wait. If `kraftd.election.compare.ms` is set, this table does not apply,
 //! and the election waits that long for every replica.
+//!
+//! The wait for a running broker *pauses* while the controller's own backlog delays the query to
+//! it. The 5 minutes, the wait for a broker that is down, and a client's timeout never pause.
 
 use super::waiting_election::WaitingElection;
 use crate::controller::View;
@@ -79,6 +82,33 @@ impl ReplicaAnswerDeadlines<'_> {
             is_in_base_wait
                 && (broker.is_active() || is_starting)
                 && image.is_blank(self.found, self.election.choice.broker)
+        }
+    }
+
+    /// Whether the wait for a running `broker` lasts, if its pauses do not count. With
+    /// `awaits_all_replicas`, that wait is only the configured one.
+    pub(super) fn has_time_after_pauses(&self, broker: &Broker, awaits_all_replicas: bool) -> bool {
+        let now = self.view.now.instant;
+        if self.election.is_requested || now >= self.end_of_base_waits(ELECTION_WAIT_FACTOR_MAX) {
+            return false;
+        }
+
+        let period = self.access.unfenced_period(broker.id);
+        let is_within =
+            |start, count: u64| now < period.end_of_wait(start, count * self.base_wait_ms);
+        let began_at = Instant(self.election.deadline.0.saturating_sub(self.base_wait_ms));
+        if awaits_all_replicas {
+            return is_within(began_at, 1);
+        }
+
+        let base_wait_count = 1 + u64::from(self.election.answer_of(broker).is_some());
+        let is_in_base_waits = is_within(began_at, base_wait_count);
+        let is_in_minute = |unfenced_at| is_within(unfenced_at, UNFENCED_BROKER_WAIT_FACTOR);
+        if period.unfenced_at.is_some_and(is_in_minute) {
+            // A failure before the pause shows nothing: the broker may not have opened its port.
+            !period.was_unresponsive && (is_in_base_waits || !self.allows_unclean)
+        } else {
+            is_in_base_waits && !self.is_unreachable(broker)
         }
     }
 

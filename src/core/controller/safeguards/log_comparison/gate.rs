@@ -1,6 +1,7 @@
 //! Decides which elections must wait for a log comparison. Every change of a partition is checked
 //! here.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -82,6 +83,8 @@ pub(in crate::controller) struct ComparisonGate<'a> {
     pub(super) image: &'a Image,
     pub(super) settings: &'a Settings,
     pub(super) history: Arc<BrokerHistory>,
+    /// Whether comparisons are on. A heartbeat needs no lookup, and a step only one.
+    pub(super) is_enabled: OnceCell<bool>,
 }
 
 impl ComparisonGate<'_> {
@@ -143,7 +146,7 @@ impl ComparisonGate<'_> {
             .iter()
             .filter_map(|id| self.image.broker(NodeId(*id)))
             .filter(|broker| self.history.can_query(self.settings, broker));
-        queryable.nth(1).is_some()
-            && SafeguardPolicy::resolve(self.image, self.settings).compare_ms() > 0
+        let is_enabled = || SafeguardPolicy::resolve(self.image, self.settings).compare_ms() > 0;
+        queryable.nth(1).is_some() && *self.is_enabled.get_or_init(is_enabled)
     }
 }

@@ -8,7 +8,8 @@
 //! 1. `gate` defers the election, in whatever change of the partition it occurs. The partition has
 //!    no leader meanwhile.
 //! 2. `comparisons` keeps it as a `waiting_election`, and has `broker_access` query the replicas.
-//!    `deadlines` limits how long it waits for each of them.
+//!    `deadlines` limits how long it waits for each of them, and `pacing` the work for very many
+//!    elections.
 //! 3. `verdict` names the leader: Kafka's choice, unless a rival has a
 //!    [proof](crate::types::proof) that it has all messages of Kafka's choice and more, and
 //!    returns the last of them. Electing a rival is called a *rescue*.
@@ -43,6 +44,7 @@ mod comparisons;
 mod deadlines;
 mod ending;
 pub(super) mod gate;
+mod pacing;
 #[cfg(test)]
 mod tests;
 mod verdict;

@@ -1,5 +1,7 @@
 //! The state of one election that waits for its replicas to report on their logs.
 
+use smallvec::SmallVec;
+
 use crate::controller::partitions::election::LeaderChoice;
 use crate::image::{Broker, FoundPartition};
 use crate::types::log_end::LogEnd;
@@ -33,7 +35,7 @@ pub(super) struct WaitingElection {
     pub is_requested: bool,
     /// When a broker last denied us a permission on the topic. All brokers have the same ACLs.
     pub denied_at: Option<Instant>,
-    pub answers: Vec<ReplicaAnswer>,
+    pub answers: SmallVec<ReplicaAnswer, 3>,
     /// Set once the comparison with a held broker has found no leader: when it starts again.
     pub repeats_at: Option<Instant>,
 }
@@ -72,7 +74,6 @@ impl WaitingElection {
         }
 
         self.answers.retain(|answer| answer.broker != broker.id);
-        self.answers.reserve_exact(1);
         self.answers.push(ReplicaAnswer {
             broker: broker.id,
             broker_epoch: broker.epoch,

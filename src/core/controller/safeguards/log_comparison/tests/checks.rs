@@ -39,6 +39,11 @@ fn restarted(further_partitions: usize) -> World {
         world.topic("u", Uuid::from_u128(0x71), partitions);
     }
     world.ready(&[3, 2, 1]);
+
+    // The unfencings take several steps, which only defer elections.
+    while world.soft.handovers.has_tasks() {
+        assert!(world.rule(periodic::run).is_empty());
+    }
     world
 }
 

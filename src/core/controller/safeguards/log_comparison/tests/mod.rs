@@ -1,5 +1,6 @@
 //! Queries, refusals and requested elections. The model twins compare outcomes with Java's.
 
+mod backlog;
 mod checks;
 mod claims;
 mod deadlines;
