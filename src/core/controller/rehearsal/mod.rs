@@ -558,15 +558,15 @@ impl Rehearsal {
         broker_record: &LoggedRecord,
         changes: &[LoggedRecord],
     ) -> BrokerDecisionCandidate {
-        // The safeguards would otherwise collect state for each broker of the log, and search all
-        // of it at each registration and unfencing.
-        self.soft.safeguards = Safeguards::new(&self.settings, &Image::empty(), Instant(0));
-
         let first_offset = changes.first().unwrap_or(broker_record).offset;
         let mut candidates = Vec::new();
         for request in
             cause.candidate_requests(self.replayer.image(), std::slice::from_ref(broker_record))
         {
+            // The safeguards would otherwise collect state for each broker of the log, and search
+            // all brokers at each registration and unfencing.
+            self.soft.safeguards = Safeguards::new(&self.settings, &Image::empty(), Instant(0));
+
             let mut result = self.decide(request, first_offset);
             let mut partition_changes = IndexMap::new();
             if let Ok(kraftd_records) = &mut result {
