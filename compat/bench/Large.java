@@ -11,7 +11,7 @@ import javax.net.SocketFactory;
  * ACLs, HTTP, TLS, a held shutdown. CPU times last until the process is quiet again.
  *
  * <p>Expected: a tenth of the brokers has a tenth of the replicas, so both fencings make as many
- * changes, and 300 brokers add only 27 scans. HTTP reads each change three more times. Authorizing
+ * changes, and 300 brokers add only 27 scans. HTTP decodes each change again. Authorizing
  * needs a few searches, whatever the number of ACLs. A start replays while it decodes.
  *
  * <p>{@code bare} only decodes the snapshot. {@code log} is a start that also replays the fencing.
@@ -117,7 +117,7 @@ final class Large {
             Boolean.TRUE.equals(Requests.heartbeat(connection, broker, broker, true)) ? 1 : null);
     }
 
-    /** Fences a tenth of the brokers in turn. With HTTP, a scrape follows, which must be whole. */
+    /** Fences a tenth of the brokers in turn. With HTTP, a {@link Scraper} runs meanwhile. */
     private void fence(Servers template, int brokers, String name, boolean hasHttp)
             throws Exception {
         try (Servers servers = copy(template, http.listener(hasHttp))) {
@@ -125,14 +125,15 @@ final class Large {
             Process controller = servers.startController();
             try (Connection connection = servers.awaitActive(controller)) {
                 figures.add("start." + name, (System.nanoTime() - start) / 1e6);
-                double cpu = quiet(controller);
-                figures.add("start." + name + ".resident", Usage.of(controller).residentMb());
-                for (int i = 0; i < brokers / 10; i++) {
-                    fence(controller, connection, Heartbeats.FIRST + i);
-                }
-                // A request reads at most 8 MB of the log for the timeline.
-                for (int i = 0; hasHttp && i < 2 * SIZE / 1_000_000 + 1; i++) {
-                    http.get("/metrics");
+                double cpu;
+                try (Scraper scraper = new Scraper(hasHttp ? List.of(http) : List.of())) {
+                    cpu = quiet(controller);
+                    figures.add("start." + name + ".resident", Usage.of(controller).residentMb());
+                    for (int i = 0; i < brokers / 10; i++) {
+                        fence(controller, connection, Heartbeats.FIRST + i);
+                    }
+                    // The fencings can end before the next scrape is due.
+                    scraper.scrape();
                 }
                 figures.add("fence." + name + ".cpu", quiet(controller) - cpu);
                 figures.add("fence." + name + ".peak", Usage.of(controller).peakMb());

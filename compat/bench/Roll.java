@@ -1,5 +1,6 @@
 package kraftd.bench;
 
+import java.util.ArrayList;
 import java.util.EnumMap;
 import java.util.List;
 import java.util.Map;
@@ -8,8 +9,8 @@ import java.util.concurrent.TimeUnit;
 /**
  * A rolling restart of 30 mock brokers: controlled shutdown, registration, unfencing, one
  * AlterPartition from each leader, and preferred elections. The controllers have their default
- * config except for {@link MockBrokers#SESSION_MS}, and kraftd has HTTP on. Restarts that are not
- * measured warm up Java first.
+ * config except for {@link MockBrokers#SESSION_MS}, and kraftd has HTTP on, with a {@link Scraper}.
+ * Restarts that are not measured warm up Java first.
  *
  * <p>{@code cpu} and {@code peak} are those of the first leader, until it is quiet again.
  * {@code plain.cpu} is that of a second run without HTTP.
@@ -46,7 +47,7 @@ final class Roll {
             figures.put(kind, new Scale.Figures());
         }
         for (Servers.Kind kind : Servers.kinds()) {
-            measure(kind, voters, size, true, figures.get(kind));
+            measure(kind, voters, size, kind == Servers.Kind.KRAFTD, figures.get(kind));
             System.err.println("  " + name + kind + ": " + figures.get(kind));
         }
 
@@ -77,14 +78,17 @@ final class Roll {
             Scale.Figures figures) throws Exception {
         String session = "broker.session.timeout.ms=" + MockBrokers.SESSION_MS;
         try (Quorum quorum = new Quorum(paths, kind, voters, size, session)) {
-            // Java ignores this config.
+            List<Http> listeners = new ArrayList<>();
             for (int node = 0; hasHttp && node < voters; node++) {
-                quorum.configure(node, "kraftd.http.listener=127.0.0.1:" + Servers.freePort());
+                Http http = new Http(paths, 1);
+                quorum.configure(node, http.listener(true));
+                listeners.add(http);
             }
             ClusterMetadata metadata = new ClusterMetadata(quorum.metadata(0));
             quorum.startAll();
 
-            try (MockBrokers brokers = new MockBrokers(quorum, metadata)) {
+            try (MockBrokers brokers = new MockBrokers(quorum, metadata);
+                    Scraper _ = new Scraper(listeners)) {
                 warmUp(brokers, kind);
                 measureRestart(quorum, brokers, figures);
             }
