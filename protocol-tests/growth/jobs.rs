@@ -224,7 +224,7 @@ fn history(scene: &mut Scene<'_>, version: i16, request: Request) {
     let mut series = SeriesRecorder::new(&before.image, before.end, before.last_timestamp, None);
     let mut timeline = Timeline::default();
     let events = count(|| {
-        let (events, _) = feed.apply_beside(&batch, &mut Default::default(), &mut series);
+        let events = feed.apply_beside(&batch, None, &mut series);
         series.end_batch(feed.image(), &batch);
         timeline.add_batch(&batch, batch.end_offset());
         events

@@ -39,6 +39,20 @@ pub struct Acl {
     pub permission_type: i8,
 }
 
+impl From<&AccessControlEntryRecord> for Acl {
+    fn from(record: &AccessControlEntryRecord) -> Self {
+        Self {
+            resource_type: record.resource_type,
+            resource_name: record.resource_name.clone(),
+            pattern_type: record.pattern_type,
+            principal: record.principal.clone(),
+            host: record.host.clone(),
+            operation: record.operation,
+            permission_type: record.permission_type,
+        }
+    }
+}
+
 impl Acl {
     /// The record that creates this ACL with the given id.
     #[must_use]

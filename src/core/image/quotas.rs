@@ -8,6 +8,13 @@ use crate::records::{ClientQuotaRecord, EntityData};
 /// for the default entity of the type.
 pub type QuotaEntity = SmallMap<String, Option<String>>;
 
+impl From<&ClientQuotaRecord> for QuotaEntity {
+    fn from(record: &ClientQuotaRecord) -> Self {
+        let parts = record.entity.iter();
+        Self::from_iter(parts.map(|part| (part.entity_type.clone(), part.entity_name.clone())))
+    }
+}
+
 /// The quotas of one entity, by key such as `producer_byte_rate`.
 pub type QuotaValues = SmallMap<String, f64>;
 

@@ -11,19 +11,15 @@ use uuid::Uuid;
 
 use super::brokers::{Broker, FeatureRange, sort_directories, unique_endpoints};
 use super::controllers::Controller;
-use super::{
-    Acl, DelegationToken, Image, QuotaEntity, QuotaValues, ScramCredential, Transaction,
-    ZkMigration, configs,
-};
+use super::{DelegationToken, Image, QuotaEntity, QuotaValues, Transaction, ZkMigration, configs};
 use crate::records::{
-    AccessControlEntryRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord,
-    ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, Endpoint, FeatureLevelRecord,
-    ProducerIdsRecord, Record, RegisterBrokerRecord, RegisterControllerRecord,
-    RemoveUserScramCredentialRecord, SupportedFeature, UnregisterBrokerRecord,
-    UserScramCredentialRecord, ZkMigrationStateRecord,
+    BeginTransactionRecord, BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord,
+    DelegationTokenRecord, Endpoint, FeatureLevelRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, RegisterControllerRecord, RemoveUserScramCredentialRecord,
+    SupportedFeature, UnregisterBrokerRecord, UserScramCredentialRecord, ZkMigrationStateRecord,
 };
 use crate::types::features::{Feature, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
-use crate::types::{BrokerEpoch, NodeId, Offset, Timestamp};
+use crate::types::{BrokerEpoch, NodeId, Offset};
 
 /// Why a record is invalid for an image.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -145,7 +141,7 @@ impl Image {
             Record::ClientQuota(record) => self.set_quota(record),
             Record::ProducerIds(record) => self.set_producer_ids(record)?,
             Record::BrokerRegistrationChange(record) => self.change_registration(record)?,
-            Record::AccessControlEntry(record) => self.set_acl(record),
+            Record::AccessControlEntry(record) => self.acls.insert(record.id, record.into()),
             Record::RemoveAccessControlEntry(record) => self.remove_acl(record.id)?,
             Record::NoOp(_) => {}
             Record::ZkMigrationState(record) => self.set_zk_migration(record)?,
@@ -380,11 +376,7 @@ impl Image {
     }
 
     fn set_quota(&mut self, record: &ClientQuotaRecord) {
-        let entity: QuotaEntity = record
-            .entity
-            .iter()
-            .map(|part| (part.entity_type.clone(), part.entity_name.clone()))
-            .collect();
+        let entity = QuotaEntity::from(record);
         match self.quotas.get_mut(&entity) {
             Some(values) if record.remove => {
                 values.remove(&record.key);
@@ -417,19 +409,6 @@ impl Image {
         Ok(())
     }
 
-    fn set_acl(&mut self, record: &AccessControlEntryRecord) {
-        let acl = Acl {
-            resource_type: record.resource_type,
-            resource_name: record.resource_name.clone(),
-            pattern_type: record.pattern_type,
-            principal: record.principal.clone(),
-            host: record.host.clone(),
-            operation: record.operation,
-            permission_type: record.permission_type,
-        };
-        self.acls.insert(record.id, acl);
-    }
-
     fn remove_acl(&mut self, id: Uuid) -> Result<(), ReplayFault> {
         if self.acls.remove(id) {
             Ok(())
@@ -439,14 +418,8 @@ impl Image {
     }
 
     fn set_scram(&mut self, record: &UserScramCredentialRecord) {
-        let credential = ScramCredential {
-            salt: record.salt.clone(),
-            stored_key: record.stored_key.clone(),
-            server_key: record.server_key.clone(),
-            iterations: record.iterations,
-        };
         let key = (record.name.clone(), record.mechanism);
-        self.scram.insert(key, credential);
+        self.scram.insert(key, record.into());
     }
 
     fn remove_scram(
@@ -461,14 +434,7 @@ impl Image {
     }
 
     fn set_token(&mut self, record: &DelegationTokenRecord) {
-        let token = DelegationToken {
-            owner: record.owner.clone(),
-            requester: record.requester.clone(),
-            renewers: record.renewers.clone(),
-            issued_at: Timestamp(record.issue_timestamp),
-            max_expires_at: Timestamp(record.max_timestamp),
-            expires_at: Timestamp(record.expiration_timestamp),
-        };
+        let token = DelegationToken::from(record);
         self.tokens.insert(record.token_id.clone(), Arc::new(token));
     }
 

@@ -22,6 +22,17 @@ pub struct ScramCredential {
     pub iterations: i32,
 }
 
+impl From<&UserScramCredentialRecord> for ScramCredential {
+    fn from(record: &UserScramCredentialRecord) -> Self {
+        Self {
+            salt: record.salt.clone(),
+            stored_key: record.stored_key.clone(),
+            server_key: record.server_key.clone(),
+            iterations: record.iterations,
+        }
+    }
+}
+
 impl ScramCredential {
     /// The record that sets this credential.
     #[must_use]

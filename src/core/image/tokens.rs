@@ -20,6 +20,19 @@ pub struct DelegationToken {
     pub expires_at: Timestamp,
 }
 
+impl From<&DelegationTokenRecord> for DelegationToken {
+    fn from(record: &DelegationTokenRecord) -> Self {
+        Self {
+            owner: record.owner.clone(),
+            requester: record.requester.clone(),
+            renewers: record.renewers.clone(),
+            issued_at: Timestamp(record.issue_timestamp),
+            max_expires_at: Timestamp(record.max_timestamp),
+            expires_at: Timestamp(record.expiration_timestamp),
+        }
+    }
+}
+
 impl DelegationToken {
     /// The record that creates or updates this token with the given id.
     #[must_use]

@@ -368,6 +368,12 @@ impl SeriesRecorder {
         self.static_min_isr = static_min_isr;
     }
 
+    /// Whether `image` has other defaults for `min.insync.replicas` than the present counts, so
+    /// that all partitions must be counted again on the way to it.
+    pub fn needs_recount_for(&self, image: &Image) -> bool {
+        MinIsrDefaults::new(image, self.static_min_isr) != self.min_isr_defaults
+    }
+
     /// Adds the state after `batch`, whose records this visitor has seen.
     pub fn end_batch(&mut self, image: &Image, batch: &Batch) {
         self.series.set_epoch(batch.epoch(), batch.max_timestamp());

@@ -16,11 +16,10 @@ use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::{count, examples, form, list};
 use kraftd_core::types::{Offset, OneLine, Timestamp, quote};
 use kraftd_diagnosis::Severity;
+use smallvec::SmallVec;
 
 use super::change::{Change, ConfigKind, PartitionChange, Style, broker_fields};
-use super::effects::{
-    BEGAN, BrokerIds, COMPLETED, CountedChange, EFFECTS, Effect, ISR_SHRINK, LEADER_MOVED, OFFLINE,
-};
+use super::effects::{BEGAN, COMPLETED, EFFECTS, Effect, ISR_SHRINK, LEADER_MOVED, OFFLINE};
 use super::feed::Event;
 use super::filter::Filter;
 use super::throttles::{Throttles, named};
@@ -154,7 +153,7 @@ pub struct Line {
     /// How many changes of partitions the line has. One change can have two effects.
     change_count: usize,
     /// The brokers that all its changes are about.
-    brokers: BrokerIds,
+    brokers: SmallVec<i32, 4>,
     /// The line stands for missing or unreadable records, which may have changed anything.
     is_unknown: bool,
 }
@@ -174,33 +173,6 @@ impl Line {
             && filter.broker.is_none_or(|id| self.brokers.contains(&id))
             && (filter.kinds.is_empty() || filter.kinds.iter().any(has_kind));
         is_selected || self.is_unknown
-    }
-}
-
-/// One change in a line: a full event, or a partition change that is only counted.
-#[derive(Clone, Copy)]
-enum Item<'a> {
-    Event(&'a Event),
-    Counted(&'a CountedChange),
-}
-
-impl<'a> Item<'a> {
-    const fn origin(self) -> (Offset, Timestamp, &'a Option<Arc<Audit>>) {
-        match self {
-            Self::Event(event) => (event.offset, event.time, &event.by),
-            Self::Counted(change) => (change.offset, change.time, &change.by),
-        }
-    }
-
-    fn is_of_partition(self) -> bool {
-        !matches!(self, Self::Event(event) if event.change.partition().is_none())
-    }
-
-    fn is_about_broker(self, id: i32) -> bool {
-        match self {
-            Self::Event(event) => event.change.is_about_broker(id),
-            Self::Counted(change) => change.replicas.contains(&id),
-        }
     }
 }
 
@@ -226,29 +198,19 @@ struct Draft {
 }
 
 impl Draft {
-    fn new(head: Item<'_>) -> Self {
-        let (offset, time, by) = head.origin();
+    fn new(head: &Event) -> Self {
         let mut draft = Self {
             line: Line {
-                first_offset: offset,
-                offset,
-                time,
-                kind: PARTITION_KIND,
-                by: by.clone(),
+                first_offset: head.offset,
+                offset: head.offset,
+                time: head.time,
+                by: head.by.clone(),
                 ..Line::default()
             },
-            began: time,
-            may_continue: true,
+            began: head.time,
             ..Self::default()
         };
-
-        match head {
-            Item::Event(event) => draft.describe(&event.change),
-            Item::Counted(change) => {
-                draft.line.sentence.subject = Subject::Topic(change.topic.to_string());
-                draft.line.brokers = change.replicas.clone();
-            }
-        }
+        draft.describe(&head.change);
         draft
     }
 
@@ -282,43 +244,41 @@ impl Draft {
             }
             // The line of a throttle may absorb the throttles of other brokers, so it belongs to no
             // single broker.
-            _ if self.throttles.is_some() => BrokerIds::new(),
+            _ if self.throttles.is_some() => SmallVec::new(),
             _ => change.broker().into_iter().collect(),
         };
     }
 
-    /// Whether `item`, a change of a partition without a known cause, belongs to this line.
-    fn accepts(&self, item: Item<'_>) -> bool {
-        let (_, time, by) = item.origin();
-        let is_near = self.line.by == *by && self.began.0.abs_diff(time.0) <= GROUP_MS;
-        (is_near && !self.line.has_cause()) || self.is_slice_before(item)
+    /// Whether `event`, a change of a partition without a known cause, belongs to this line.
+    fn accepts(&self, event: &Event) -> bool {
+        let is_near = self.line.by == event.by && self.began.0.abs_diff(event.time.0) <= GROUP_MS;
+        (is_near && !self.line.has_cause()) || self.is_slice_before(event)
     }
 
-    /// Whether the line has the earlier slices of the large change that `item` belongs to.
-    fn is_slice_before(&self, item: Item<'_>) -> bool {
-        let (_, time, by) = item.origin();
+    /// Whether the line has the earlier slices of the large change that `event` belongs to.
+    fn is_slice_before(&self, event: &Event) -> bool {
         let line = &self.line;
         self.may_continue
             && line.change_count >= SLICED_CHANGES_MIN
-            && line.by == *by
-            && line.time.0.abs_diff(time.0) <= GROUP_MS
-            && line.brokers.iter().any(|id| item.is_about_broker(*id))
+            && line.by == event.by
+            && line.time.0.abs_diff(event.time.0) <= GROUP_MS
+            && line
+                .brokers
+                .iter()
+                .any(|id| event.change.is_about_broker(*id))
     }
 
     /// Makes `head` the cause of the line, if it is the broker record that ends a large change
     /// whose earlier slices the line has counted. Returns whether it is.
-    fn adopt_cause(&mut self, head: Item<'_>) -> bool {
-        let Item::Event(event) = head else {
-            return false;
-        };
+    fn adopt_cause(&mut self, head: &Event) -> bool {
         let follows_effects =
-            matches!(event.change, Change::Broker(..)) && !precedes_effects(&event.change);
+            matches!(head.change, Change::Broker(..)) && !precedes_effects(&head.change);
         if !follows_effects || self.line.has_cause() || !self.is_slice_before(head) {
             return false;
         }
 
-        self.describe(&event.change);
-        self.line.offset = event.offset;
+        self.describe(&head.change);
+        self.line.offset = head.offset;
         true
     }
 
@@ -339,19 +299,13 @@ impl Draft {
         false
     }
 
-    /// Adds an item to the counts, if it changes a partition.
-    fn add(&mut self, item: Item<'_>) {
-        let (topic, effect) = match item {
-            Item::Counted(change) => (&*change.topic, change.effect),
-            Item::Event(event) => {
-                let Some(change) = event.change.partition() else {
-                    return;
-                };
-                let effect = Effect::of(change);
-                self.add_details(change, effect);
-                (change.topic.as_str(), effect)
-            }
+    /// Adds an event to the counts, if it changes a partition.
+    fn add(&mut self, event: &Event) {
+        let Some(change) = event.change.partition() else {
+            return;
         };
+        let effect = Effect::of(change);
+        self.add_details(change, effect);
 
         self.effects[effect.kind] += 1;
         // A leader that fails also leaves the ISR.
@@ -359,17 +313,16 @@ impl Draft {
             self.effects[ISR_SHRINK] += 1;
         }
 
-        let (offset, time, _) = item.origin();
         let line = &mut self.line;
-        line.first_offset = line.first_offset.min(offset);
-        line.offset = line.offset.max(offset);
-        line.time = time;
+        line.first_offset = line.first_offset.min(event.offset);
+        line.offset = line.offset.max(event.offset);
+        line.time = event.time;
         line.change_count += 1;
-        line.brokers.retain(|id| item.is_about_broker(*id));
+        line.brokers.retain(|id| event.change.is_about_broker(*id));
         if effect.kind == OFFLINE || line.unclean > 0 {
             line.harm = Some(Severity::Critical);
         }
-        if matches!(&line.sentence.subject, Subject::Topic(name) if name != topic) {
+        if matches!(&line.sentence.subject, Subject::Topic(name) if *name != change.topic) {
             line.sentence.subject = Subject::None;
         }
     }
@@ -435,8 +388,7 @@ impl Draft {
         }
         let moved = named("topic", &self.moved).map(|topics| format!(" (replicas of {topics})"));
 
-        // A change without an event has no words of its own.
-        let is_single = line.change_count == 1 && !sentence.rest.is_empty();
+        let is_single = line.change_count == 1;
         match (self.line.has_cause(), is_single, &sentence.subject) {
             _ if line.change_count == 0 => {}
             (false, true, _) if self.effects[BEGAN] == 1 => {
@@ -485,43 +437,29 @@ impl Causes {
 
     /// Adds the events of the next batch, and returns the lines that are complete.
     pub fn push<'e>(&mut self, batch: impl IntoIterator<Item = &'e Event>) -> Vec<Line> {
-        self.push_with(batch, &[])
-    }
+        let events = Vec::from_iter(batch.into_iter().filter(|event| !is_noise(&event.change)));
 
-    /// Adds the events of the next batch, and its `counted` partition changes, which have no event.
-    /// The filter does not apply to those. Returns the lines that are complete.
-    pub fn push_with<'e>(
-        &mut self,
-        batch: impl IntoIterator<Item = &'e Event>,
-        counted: &'e [CountedChange],
-    ) -> Vec<Line> {
-        let events = batch.into_iter().filter(|event| !is_noise(&event.change));
-        let mut items = Vec::from_iter(events.map(Item::Event));
-        items.extend(counted.iter().map(Item::Counted));
-        items.sort_by_key(|item| item.origin().0);
-
-        let broker_changes = (0..).zip(&items).filter_map(|(at, &item)| match item {
-            Item::Event(event) if matches!(event.change, Change::Broker(..)) => Some((at, event)),
-            _ => None,
-        });
+        let numbered = events.iter().copied().enumerate();
+        let broker_changes =
+            numbered.filter(|(_, event)| matches!(event.change, Change::Broker(..)));
         let mut broker_changes = broker_changes.peekable();
         let mut previous = None;
         let mut open_cause = None;
         let mut lines = Vec::new();
 
-        for (at, &item) in items.iter().enumerate() {
+        for (at, &event) in events.iter().enumerate() {
             previous = broker_changes.next_if(|(own, _)| *own == at).or(previous);
-            let cause = if item.is_of_partition() {
-                cause_of(item, previous, broker_changes.peek().copied())
+            let cause = if event.change.partition().is_some() {
+                cause_of(event, previous, broker_changes.peek().copied())
             } else {
                 Some(at)
             };
 
-            let head = cause.map_or(item, |at| items[at]);
-            if !self.selects(item) && !self.selects(head) {
+            let head = cause.map_or(event, |at| events[at]);
+            if !self.filter.accepts(&event.change) && !self.filter.accepts(&head.change) {
                 continue;
             }
-            if let (Some(open), Item::Event(event)) = (&mut self.open, item)
+            if let Some(open) = &mut self.open
                 && open.absorb(event)
             {
                 continue;
@@ -529,7 +467,7 @@ impl Causes {
 
             let continues = match cause {
                 Some(_) => open_cause == cause,
-                None => self.open.as_ref().is_some_and(|open| open.accepts(item)),
+                None => self.open.as_ref().is_some_and(|open| open.accepts(event)),
             };
             if !continues {
                 let is_adopted = (self.open.as_mut()).is_some_and(|open| open.adopt_cause(head));
@@ -538,13 +476,9 @@ impl Causes {
                 }
                 open_cause = cause;
             }
-            self.open.get_or_insert_with(|| Draft::new(head)).add(item);
+            self.open.get_or_insert_with(|| Draft::new(head)).add(event);
         }
         lines
-    }
-
-    fn selects(&self, item: Item<'_>) -> bool {
-        !matches!(item, Item::Event(event) if !self.filter.accepts(&event.change))
     }
 
     /// The line that may still get more effects, as it is now.
@@ -556,15 +490,14 @@ impl Causes {
 /// The position of the change of a broker that has caused a change of a partition. The candidates
 /// are its two neighbours in the batch, each with its position.
 fn cause_of(
-    item: Item<'_>,
+    event: &Event,
     previous: Option<(usize, &Event)>,
     next: Option<(usize, &Event)>,
 ) -> Option<usize> {
-    let (_, _, by) = item.origin();
     let is_cause = |broker: &Event, is_before: bool| {
         precedes_effects(&broker.change) == is_before
-            && broker.by == *by
-            && (broker.change.broker()).is_some_and(|id| item.is_about_broker(id))
+            && broker.by == event.by
+            && (broker.change.broker()).is_some_and(|id| event.change.is_about_broker(id))
     };
 
     let next = next.filter(|(_, broker)| is_cause(broker, false));

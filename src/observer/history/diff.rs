@@ -7,9 +7,7 @@
 use std::convert::identity;
 use std::io::{self, Write};
 
-use kraftd_core::image::diff::{
-    self, ConfigKey, Diff, PartitionField, TopicChange, TopicChangeKind,
-};
+use kraftd_core::image::diff::{self, ConfigKey, Diff, TopicChange, TopicChangeKind};
 use kraftd_core::image::{Acl, Broker, ConfigResource, Controller, Image, configs};
 use kraftd_core::types::counted;
 use serde_json::Value;
@@ -18,7 +16,6 @@ use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair, Partitio
 use crate::observer::tree::Provenance;
 use crate::observer::tree::leaf::{Leaf, differing, provenance_json};
 use crate::observer::tree::names::one_line;
-use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 
 /// Two images to compare.
 #[derive(Clone, Copy, Debug)]
@@ -148,58 +145,81 @@ impl Changes<'_> {
             sink(Change::Acl(acl.key, Pair::of(acl, Acl::clone).into()))?;
         }
         for credential in &diff.scram {
-            let values = self.masked(credential, Leaf::Scram);
+            let values = masked(
+                &Pair::of(credential, identity),
+                Leaf::Scram,
+                self.show_secrets,
+            );
             sink(Change::Scram(credential.key.clone(), values))?;
         }
         for change in &diff.tokens {
-            let values = self.masked(change, |token| Leaf::Token(change.key, token));
+            let leaf = |token| Leaf::Token(change.key, token);
+            let values = masked(&Pair::of(change, identity), leaf, self.show_secrets);
             sink(Change::Token(change.key.to_owned(), values))?;
         }
         Ok(())
-    }
-
-    /// The values of a credential or a token before and after, as JSON. Secrets are compared before
-    /// they are masked.
-    fn masked<'v, K, V: Copy>(
-        &self,
-        change: &diff::Change<K, V>,
-        leaf: impl Fn(V) -> Leaf<'v>,
-    ) -> Pair<Value> {
-        let json = |is_shown| Pair::of(change, &leaf).map(|leaf| leaf.json(is_shown));
-        let [before, after] = differing(json(self.show_secrets), &json(true));
-        Pair { before, after }
     }
 
     fn config(&self, change: &diff::Change<ConfigKey<'_>, &str>, diff: &Diff<'_>) -> Change {
         let ConfigKey { kind, name, key } = change.key;
         let topic = diff.topics.binary_search_by_key(&name, |topic| topic.name);
         let is_whole = topic.is_ok_and(|at| diff.topics[at].kind() != TopicChangeKind::Changed);
-        let is_secret = is_secret_config(kind, key);
-        let is_hidden = is_secret && !self.show_secrets;
-        let config_kind = if kind == configs::TOPIC && is_whole {
-            ConfigKind::WithTopic
-        } else if is_secret {
-            ConfigKind::Secret
-        } else {
-            ConfigKind::Plain
-        };
 
-        let name = name.to_owned();
-        let shown = |value: &str| if is_hidden { REDACTED } else { value }.to_owned();
-        Change::Config(ConfigChange {
-            resource: ConfigResource { kind, name },
-            key: key.to_owned(),
-            values: Pair::of(change, shown),
-            kind: config_kind,
-            topic_id: None,
-        })
+        let resource = ConfigResource {
+            kind,
+            name: name.to_owned(),
+        };
+        let values = Pair::of(change, identity);
+        let mut config = ConfigChange::new(resource, key, &values, self.show_secrets);
+        if kind == configs::TOPIC && is_whole {
+            config.kind = ConfigKind::WithTopic;
+        }
+        Change::Config(config)
     }
+}
+
+/// Passes the differences between two images of one log to `sink`.
+pub(super) fn compare(
+    before: &Image,
+    after: &Image,
+    show_secrets: bool,
+    mut sink: impl FnMut(Change),
+) {
+    let changes = Changes {
+        before: (before, Provenance::NONE),
+        after: (after, Provenance::NONE),
+        show_secrets,
+    };
+
+    let compared = changes.each(&mut |mut difference| {
+        if let Change::Config(config) = &mut difference
+            && config.resource.kind == configs::TOPIC
+        {
+            let topic = after.topic_by_name(&config.resource.name);
+            config.topic_id = topic.map(|topic| topic.id());
+        }
+        sink(difference);
+        Ok(())
+    });
+    compared.expect("the sink does not fail");
+}
+
+/// The values of a credential or a token before and after, as JSON. Secrets are compared before
+/// they are masked.
+pub(super) fn masked<'v, V: Copy>(
+    values: &Pair<V>,
+    leaf: impl Fn(V) -> Leaf<'v>,
+    show_secrets: bool,
+) -> Pair<Value> {
+    let json = |is_shown| values.map(|value| leaf(*value).json(is_shown));
+    let [before, after] = differing(json(show_secrets), &json(true));
+    Pair { before, after }
 }
 
 /// The creation or deletion of a topic, or else the changes of its partitions.
 fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
-    let (whole, kept_id) = match (change.kind(), change.after) {
-        (TopicChangeKind::Changed, Some(kept)) => (None, Some(kept.id())),
+    let (whole, kept) = match (change.kind(), change.after) {
+        (TopicChangeKind::Changed, Some(kept)) => (None, Some(kept)),
         _ => {
             let before = change.before.map(Definition::of);
             let after = change.after.map(Definition::of);
@@ -213,17 +233,11 @@ fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
 
     let partitions = change.partitions.iter().map_while(move |partition| {
         let both = partition.before.zip(partition.after);
-        Some(Change::Partition(Box::new(PartitionChange {
-            topic_id: kept_id?,
-            topic: change.name.to_owned(),
-            index: partition.key,
-            values: Pair::of(partition, Into::into),
-            fields: both.map_or_else(Vec::new, |(old, new)| PartitionField::between(old, new)),
-            is_unclean: both
-                .is_some_and(|(old, new)| old.is_unclean_election(new.leader(), new.recovering())),
-            rescue: None,
-            comparison: None,
-        })))
+        let is_unclean =
+            both.is_some_and(|(old, new)| old.is_unclean_election(new.leader(), new.recovering()));
+        let values = Pair::of(partition, Into::into);
+        let change = PartitionChange::new(kept?, partition.key, values, is_unclean);
+        Some(Change::Partition(change))
     });
     whole.into_iter().chain(partitions)
 }

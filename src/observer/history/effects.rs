@@ -1,14 +1,9 @@
 //! How the lines of the history count the changes of partitions.
 
-use std::sync::Arc;
-
+use kraftd_core::image::PartitionValue;
 use kraftd_core::image::diff::PartitionField;
-use kraftd_core::image::{FoundPartition, Partition, PartitionValue};
-use kraftd_core::records::audit::Audit;
-use kraftd_core::types::{Offset, Timestamp};
-use smallvec::SmallVec;
 
-use super::change::{PartitionChange, isr_change};
+use super::change::PartitionChange;
 
 /// The effects that are counted, each as a noun and the words after it. The counts are of changes,
 /// not of partitions: one ISR can expand twice.
@@ -37,8 +32,6 @@ pub(super) const BEGAN: usize = 8;
 pub(super) const COMPLETED: usize = 9;
 const CANCELLED: usize = 10;
 
-pub(super) type BrokerIds = SmallVec<i32, 4>;
-
 /// The effect of one change of a partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Effect {
@@ -57,26 +50,14 @@ impl Effect {
             };
         };
 
-        let plain = Self::of_leader_and_isr((old.leader, &old.isr), (new.leader, &new.isr));
-        let kind = match (plain.kind, reassignment(old, new)) {
-            (OFFLINE | ELECTED, _) | (LEADER_MOVED, None) => plain.kind,
-            (_, Some(step)) => step,
-            _ if change.fields.contains(&PartitionField::Replicas) => REPLICAS_CHANGED,
-            _ => plain.kind,
-        };
-        Self { kind, ..plain }
-    }
-
-    fn of_leader_and_isr(
-        (old_leader, old_isr): (i32, &[i32]),
-        (new_leader, new_isr): (i32, &[i32]),
-    ) -> Self {
-        let (has_lost, has_won) = isr_change(old_isr, new_isr);
+        let (has_lost, has_won) = change.isr_change();
         let shrinks_isr = has_lost && !has_won;
-        let kind = match (old_leader, new_leader) {
-            (0.., -1) => OFFLINE,
-            (-1, 0..) => ELECTED,
-            _ if old_leader != new_leader => LEADER_MOVED,
+        let kind = match (old.leader, new.leader, reassignment(old, new)) {
+            (0.., -1, _) => OFFLINE,
+            (-1, 0.., _) => ELECTED,
+            (_, _, Some(step)) => step,
+            _ if old.leader != new.leader => LEADER_MOVED,
+            _ if change.fields.contains(&PartitionField::Replicas) => REPLICAS_CHANGED,
             _ if shrinks_isr => ISR_SHRINK,
             _ if has_won && !has_lost => ISR_EXPANSION,
             _ => OTHER,
@@ -100,54 +81,4 @@ fn reassignment(old: &PartitionValue, new: &PartitionValue) -> Option<usize> {
             CANCELLED
         }
     })
-}
-
-/// A change of a partition's leader, ISR or ELR that has no event, with what its line needs.
-#[derive(Clone, Debug)]
-pub struct CountedChange {
-    pub(super) offset: Offset,
-    pub(super) time: Timestamp,
-    pub(super) by: Option<Arc<Audit>>,
-    pub(super) topic: Arc<str>,
-    pub(super) replicas: BrokerIds,
-    pub(super) effect: Effect,
-}
-
-/// A partition before a change that is only counted.
-#[derive(Debug)]
-pub(super) struct EarlierState {
-    key: [u32; 4],
-    leader: i32,
-    isr: BrokerIds,
-}
-
-impl EarlierState {
-    pub(super) fn of(partition: Partition<'_>) -> Self {
-        Self {
-            key: partition.state_key(),
-            leader: partition.leader(),
-            isr: partition.isr().into(),
-        }
-    }
-
-    /// The change to the state `now`. `None` if only the epochs differ, which no line counts.
-    pub(super) fn change_to(
-        &self,
-        now: FoundPartition<'_>,
-        offset: Offset,
-        time: Timestamp,
-    ) -> Option<CountedChange> {
-        let FoundPartition { topic, state, .. } = now;
-        (state.state_key() != self.key).then(|| CountedChange {
-            offset,
-            time,
-            by: None,
-            topic: topic.shared_name(),
-            replicas: state.replicas().into(),
-            effect: Effect::of_leader_and_isr(
-                (self.leader, &self.isr),
-                (state.leader(), state.isr()),
-            ),
-        })
-    }
 }

@@ -9,22 +9,19 @@ use std::sync::{Arc, OnceLock};
 
 use kraftd_core::disk::control;
 use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visitor};
-use kraftd_core::image::{Acl, Acls, Image, configs};
+use kraftd_core::image::{Acl, Acls, ConfigMap, Image, configs};
 use kraftd_core::raft::ControlRecord;
 use kraftd_core::records::audit::Audit;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::comparison::Comparison;
 use kraftd_core::records::rescue::Rescue;
-use kraftd_core::records::{PartitionChangeRecord, Record};
-use kraftd_core::types::{Epoch, Offset, PartitionId, Timestamp, Uuid};
+use kraftd_core::records::{Record, TopicRecord};
+use kraftd_core::types::{Epoch, Offset, PartitionId, Timestamp};
 use serde_json::{Value, json};
 
 use super::change::Change;
-use super::diff::Changes;
-use super::effects::{CountedChange, EarlierState};
-use super::excerpt::excerpt;
-use super::filter::is_bookkeeping;
-use super::surplus::Surplus;
+use super::derive::{PendingChanges, creation};
+use super::diff::compare;
 use crate::observer::tree::{Provenance, iso_time};
 
 /// The number of records whose partitions are preloaded together. So many fit into the processor's
@@ -60,6 +57,15 @@ impl Event {
         }
     }
 
+    /// Sets `adds_first_acl`. `acls` are those before or after the event.
+    pub(super) fn note_first_acl(&mut self, acls: &Acls) {
+        if let Change::Acl(_, acl) = &self.change
+            && let Some(added) = &acl.after
+        {
+            self.adds_first_acl = is_first_acl(acls, added);
+        }
+    }
+
     /// The event as one line of JSON.
     pub fn line(&self) -> &str {
         self.line.get_or_init(|| {
@@ -87,43 +93,35 @@ pub struct Feed {
     show_secrets: bool,
 }
 
-/// Records of a batch whose changes are found with one comparison.
-struct Group {
-    before: Image,
-    /// The excerpt with the group's records applied, if `before` is only an [`excerpt`].
-    after: Option<Image>,
-    /// The position of the group's last record.
-    at: Provenance,
-    /// The topic that the group creates.
-    topic: Option<(Uuid, String)>,
-    /// The offset of each changed partition.
-    partitions: BTreeMap<(Uuid, i32), Offset>,
+/// A new topic whose records may continue in the batch.
+struct NewTopic {
+    record: TopicRecord,
+    /// The configs that were stored under the topic's name before it existed.
+    earlier_configs: Option<ConfigMap>,
+    has_partitions: bool,
+    last_offset: Offset,
 }
 
-impl Group {
-    fn accepts(&self, record: &Record, partition: Option<&(Uuid, i32)>) -> bool {
-        match &self.topic {
-            // The configuration comes before the partitions.
-            Some(_) if matches!(record, Record::Config(_)) && !self.partitions.is_empty() => false,
-            Some(topic) => is_of_creation(topic, record),
-            None => {
-                !self.partitions.is_empty()
-                    && partition.is_some_and(|key| !self.partitions.contains_key(key))
+impl NewTopic {
+    /// Adds `record` if it continues the creation, and returns whether it does.
+    fn absorb(&mut self, record: &Record, offset: Offset) -> bool {
+        let TopicRecord { name, topic_id, .. } = &self.record;
+        let continues = match record {
+            Record::Partition(partition) => partition.topic_id == *topic_id,
+            // The configs come before the partitions.
+            Record::Config(config) if !self.has_partitions => {
+                config.resource_type == configs::TOPIC && config.resource_name == *name
             }
-        }
-    }
-}
+            // A ClearElrRecord follows the `min.insync.replicas` config of a new topic.
+            Record::ClearElr(clear) => clear.topic_name == *name,
+            _ => false,
+        };
 
-/// Whether `record` continues the creation of the topic with this id and name.
-fn is_of_creation((id, name): &(Uuid, String), record: &Record) -> bool {
-    match record {
-        Record::Partition(partition) => partition.topic_id == *id,
-        Record::Config(config) => {
-            config.resource_type == configs::TOPIC && config.resource_name == *name
+        if continues {
+            self.has_partitions |= matches!(record, Record::Partition(_));
+            self.last_offset = offset;
         }
-        // A ClearElrRecord follows the `min.insync.replicas` config of a new topic.
-        Record::ClearElr(clear) => clear.topic_name == *name,
-        _ => false,
+        continues
     }
 }
 
@@ -170,43 +168,44 @@ impl Feed {
         batch: &Batch,
         events: &mut Vec<Event>,
     ) {
-        let (all, _) = self.apply_with(topic, batch, &mut Surplus::default(), &mut ());
-        events.extend(all);
+        events.extend(self.apply_with(topic, batch, None, &mut ()));
     }
 
-    /// Applies the next batch, and also passes each record to `visitor`. The records that `surplus`
-    /// selects get no event. Returns the events, and the partition changes that were only counted.
+    /// Applies the next batch, and also passes each record to `visitor`. Returns the events.
+    ///
+    /// `goal` is a later image that only [routine](is_routine) batches lead to, including this one.
+    /// A change of a partition whose result is in `goal` is not replayed, because that would copy
+    /// memory that the two images share. So the caller must [adopt](Self::adopt) `goal` once the
+    /// feed has reached it.
     pub fn apply_beside(
         &mut self,
         batch: &Batch,
-        surplus: &mut Surplus,
+        goal: Option<&Image>,
         visitor: &mut impl Visitor,
-    ) -> (Vec<Event>, Vec<CountedChange>) {
-        self.apply_with(None, batch, surplus, visitor)
+    ) -> Vec<Event> {
+        self.apply_with(None, batch, goal, visitor)
     }
 
     fn apply_with(
         &mut self,
         topic: Option<&str>,
         batch: &Batch,
-        surplus: &mut Surplus,
+        goal: Option<&Image>,
         visitor: &mut impl Visitor,
-    ) -> (Vec<Event>, Vec<CountedChange>) {
+    ) -> Vec<Event> {
         let mut collector = Collector {
             batch,
             topic,
-            surplus,
+            goal,
             visitor,
             from: self.from,
             show_secrets: self.show_secrets,
-            group: None,
-            surplus_topic: None,
-            earlier_state: None,
+            new_topic: None,
+            pending: None,
             audits: BTreeMap::new(),
             rescues: BTreeMap::new(),
             comparisons: BTreeMap::new(),
             events: Vec::new(),
-            counted: Vec::new(),
         };
 
         let mut records = batch.metadata_records();
@@ -218,7 +217,9 @@ impl Feed {
             }
 
             let decoded = chunk.iter().filter_map(|(_, read)| read.as_ref().ok());
-            self.image().preload_partitions(decoded);
+            for image in goal.into_iter().chain([self.image()]) {
+                image.preload_partitions(decoded.clone());
+            }
             for (offset, read) in chunk.drain(..) {
                 let record = read.as_ref().map(|versioned| &versioned.record);
                 // A bad record becomes an event.
@@ -241,7 +242,7 @@ impl Feed {
             events.push(Event::new(at, Change::Gap(first, last, is_known)));
             if is_known {
                 let add = |difference| events.push(Event::new(at, difference));
-                compare((self.image(), &image), &image, self.show_secrets, add);
+                compare(self.image(), &image, self.show_secrets, add);
             }
         }
 
@@ -253,31 +254,27 @@ impl Feed {
 struct Collector<'a, V> {
     batch: &'a Batch,
     topic: Option<&'a str>,
-    surplus: &'a mut Surplus,
+    goal: Option<&'a Image>,
     visitor: &'a mut V,
     from: Offset,
     show_secrets: bool,
-    group: Option<Group>,
-    /// The last topic whose creation gets no event.
-    surplus_topic: Option<(Uuid, String)>,
-    /// The partition before the current record, if its change is only counted.
-    earlier_state: Option<EarlierState>,
+    new_topic: Option<NewTopic>,
+    /// The changes of the record that is being replayed.
+    pending: Option<PendingChanges>,
     audits: BTreeMap<Offset, Arc<Audit>>,
     /// The batch's elections of a more complete replica than Kafka would elect, by their offset.
     rescues: BTreeMap<Offset, Rescue>,
     comparisons: BTreeMap<Offset, Comparison>,
     events: Vec<Event>,
-    counted: Vec<CountedChange>,
 }
 
 impl<V: Visitor> Visitor for Collector<'_, V> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
         self.visitor.before(image, record, offset);
-        let is_surplus = self.surplus.take(record);
-        self.earlier_state = None;
+        self.pending = None;
 
         if let Some(audit) = Audit::of(record) {
-            self.close_group(image);
+            self.end_creation(image);
             self.audits.insert(offset, Arc::new(audit));
         }
         self.rescues
@@ -292,33 +289,46 @@ impl<V: Visitor> Visitor for Collector<'_, V> {
         if is_in_transaction || self.batch.end_offset() <= self.from {
             return Admission::Replay;
         }
-        if self.leave_out(image, record, offset, is_surplus) {
-            self.close_group(image);
-        } else {
-            self.add_to_group(image, record, self.at(offset));
+        if let Some(new_topic) = &mut self.new_topic
+            && new_topic.absorb(record, offset)
+        {
+            return Admission::Replay;
+        }
+
+        self.end_creation(image);
+        self.pending = Some(PendingChanges::of(image, record, self.show_secrets));
+        if let Some(goal) = self.goal
+            && has_result_of(goal, record, image)
+        {
+            self.after(goal, record, offset);
+            return Admission::Ignore;
         }
         Admission::Replay
     }
 
     fn after(&mut self, image: &Image, record: &Record, offset: Offset) {
         self.visitor.after(image, record, offset);
+        let Some(pending) = self.pending.take() else {
+            return;
+        };
 
-        if let (Some(earlier), Record::PartitionChange(change)) = (&self.earlier_state, record)
-            && let Some(now) = image.partition(change.topic_id, PartitionId(change.partition_id))
-        {
-            let time = self.batch.max_timestamp();
-            self.counted.extend(earlier.change_to(now, offset, time));
-        }
-        if let Some(excerpt) = self.group.as_mut().and_then(|group| group.after.as_mut())
-            && let Err(fault) = excerpt.replay(record, offset)
-        {
-            self.add_unknown(offset, format!("{}: {fault}", record.name()));
+        pending.finish(image, self.show_secrets, |change| {
+            self.add(image, offset, change)
+        });
+        if let Record::Topic(topic) = record {
+            self.new_topic = Some(NewTopic {
+                record: topic.clone(),
+                earlier_configs: image.topic_config(&topic.name).cloned(),
+                has_partitions: false,
+                last_offset: offset,
+            });
         }
     }
 
     fn skip(&mut self, bad: &BadRecord) -> String {
         let reason = bad.message_without_offset();
-        self.add_unknown(bad.offset, reason.clone());
+        let event = Event::new(self.at(bad.offset), Change::Unknown(reason.clone()));
+        self.events.push(event);
         reason
     }
 }
@@ -333,87 +343,31 @@ impl<V> Collector<'_, V> {
         }
     }
 
-    fn add_unknown(&mut self, offset: Offset, reason: String) {
-        let event = Event::new(self.at(offset), Change::Unknown(reason));
+    fn add(&mut self, image: &Image, offset: Offset, change: Change) {
+        let mut event = Event::new(self.at(offset), change);
+        event.note_first_acl(image.acls());
         self.events.push(event);
     }
 
-    /// Returns whether the record gets no event. If so, notes its position in `surplus`.
-    fn leave_out(
-        &mut self,
-        image: &Image,
-        record: &Record,
-        offset: Offset,
-        is_surplus: bool,
-    ) -> bool {
-        // A new topic gets its event with all its records, or not at all.
-        let continues = |topic: &Option<_>| topic.iter().any(|new| is_of_creation(new, record));
-        let is_of_surplus_topic = continues(&self.surplus_topic);
-        let is_of_shown_topic = self.group.iter().any(|group| continues(&group.topic));
-        if !is_of_surplus_topic && (!is_surplus || is_of_shown_topic) {
-            return false;
+    /// Adds the events of the new topic, if there is one. `image` has all its records.
+    fn end_creation(&mut self, image: &Image) {
+        if let Some(new) = self.new_topic.take()
+            && let Some(topic) = image.topic_by_id(new.record.topic_id)
+        {
+            for change in creation(topic, new.earlier_configs.as_ref(), self.show_secrets) {
+                self.add(image, new.last_offset, change);
+            }
         }
-
-        match record {
-            Record::PartitionChange(change) => {
-                self.earlier_state = self.state_before_plain(image, change, offset);
-                if self.earlier_state.is_none() {
-                    return false;
-                }
-                self.surplus.last_partition_change = Some(offset);
-                return true;
-            }
-            // The epoch bump after a loss writes each partition again. No line counts that.
-            Record::Partition(partition) if partition.partition_epoch > 0 => {
-                self.surplus.last_partition_change = Some(offset);
-                return true;
-            }
-            // A line counts the added partitions, and the throttles of a reassignment.
-            Record::Partition(_) if !is_of_surplus_topic => return false,
-            Record::Config(config) if !is_of_surplus_topic && is_bookkeeping(&config.name) => {
-                return false;
-            }
-            Record::Topic(topic) => self.surplus_topic = Some((topic.topic_id, topic.name.clone())),
-            _ => {}
-        }
-        self.surplus.last_other_change = Some((offset, self.batch.max_timestamp()));
-        true
     }
 
-    /// The state of the partition before `change`, if it is enough to count that change. `None` for
-    /// a reassignment, or an election that may lose messages: those need an event, because a line
-    /// names their topics or partitions.
-    fn state_before_plain(
-        &self,
-        image: &Image,
-        change: &PartitionChangeRecord,
-        offset: Offset,
-    ) -> Option<EarlierState> {
-        const RECOVERY_UNCHANGED: i8 = -1;
-
-        let found = image.partition(change.topic_id, PartitionId(change.partition_id))?;
-        let is_announced =
-            self.rescues.contains_key(&offset) || self.comparisons.contains_key(&offset);
-        let moves_replicas = change.replicas.is_some()
-            || change.adding_replicas.is_some()
-            || change.removing_replicas.is_some()
-            || change.directories.is_some();
-        let may_be_unclean =
-            change.leader_recovery_state != RECOVERY_UNCHANGED || found.state.recovering();
-
-        let is_plain = !is_announced && !moves_replicas && !may_be_unclean;
-        is_plain.then(|| EarlierState::of(found.state))
-    }
-
-    /// The events and the counted changes in order, each with its request. `image` has the whole
-    /// batch.
-    fn finish(mut self, image: &Image) -> (Vec<Event>, Vec<CountedChange>) {
+    /// The events in order, each with its request. `image` has the whole batch.
+    fn finish(mut self, image: &Image) -> Vec<Event> {
         if self.batch.is_control() {
             for (offset, record) in control::fetched(self.batch).unwrap_or_default() {
                 self.events.push(control_event(self.at(offset), record));
             }
         }
-        self.close_group(image);
+        self.end_creation(image);
         self.events.retain(|event| event.offset >= self.from);
         self.events.sort_by_key(|event| event.offset);
 
@@ -421,9 +375,6 @@ impl<V> Collector<'_, V> {
             let (audit_offset, audit) = self.audits.range(..offset).next_back()?;
             (offset.0 - audit_offset.0 <= i64::from(audit.records)).then(|| Arc::clone(audit))
         };
-        for change in &mut self.counted {
-            change.by = request_of(change.offset);
-        }
         for event in &mut self.events {
             event.by = request_of(event.offset);
             if let Change::Partition(change) = &mut event.change
@@ -442,59 +393,48 @@ impl<V> Collector<'_, V> {
                 change.comparison = Some(Box::new(ended));
             }
         }
-        (self.events, self.counted)
+        self.events
     }
+}
 
-    /// Adds a record to the open group, or closes that and opens another.
-    fn add_to_group(&mut self, image: &Image, record: &Record, at: Provenance) {
-        let partition = partition_of(image, record);
-        if let Some(group) = &self.group
-            && !group.accepts(record, partition.as_ref())
-        {
-            self.close_group(image);
-        }
+/// Whether each record of the batch reads at most the one partition that it changes, and changes no
+/// config. A rolling restart writes only such batches.
+pub fn is_routine(batch: &Batch) -> bool {
+    /// The API keys of RegisterBroker, PartitionChange, FenceBroker, UnfenceBroker, ProducerIds,
+    /// BrokerRegistrationChange and NoOp.
+    const ROUTINE_KEYS: [u8; 7] = [0, 5, 7, 8, 15, 17, 20];
 
-        let group = self.group.get_or_insert_with(|| {
-            let after = excerpt(image, record);
-            Group {
-                before: after.as_ref().unwrap_or(image).clone(),
-                after,
-                at,
-                topic: match record {
-                    Record::Topic(topic) => Some((topic.topic_id, topic.name.clone())),
-                    _ => None,
-                },
-                partitions: BTreeMap::new(),
-            }
-        });
-
-        group.at = at;
-        if let Some(key) = partition {
-            group.partitions.insert(key, at.offset);
-        }
-    }
-
-    fn close_group(&mut self, image: &Image) {
-        let Some(group) = self.group.take() else {
-            return;
-        };
-        let images = (&group.before, group.after.as_ref().unwrap_or(image));
-        let events = &mut self.events;
-        compare(images, image, self.show_secrets, |difference| {
-            let partition = difference.partition();
-            let key = partition.map(|change| (change.topic_id, change.index.0));
-            let own = key.and_then(|key| group.partitions.get(&key));
-            let offset = own.copied().unwrap_or(group.at.offset);
-
-            let mut event = Event::new(Provenance { offset, ..group.at }, difference);
-            if let Change::Acl(_, acl) = &event.change
-                && let Some(added) = &acl.after
-            {
-                event.adds_first_acl = is_first_acl(image.acls(), added);
-            }
-            events.push(event);
+    let mut is_routine = true;
+    if !batch.is_control() {
+        // The frame version and each known API key take one byte.
+        batch.records().visit_values(|_, value| {
+            is_routine &= value.get(1).is_some_and(|key| ROUTINE_KEYS.contains(key));
         });
     }
+    is_routine
+}
+
+/// Whether `goal` has the state that `record` gives to a partition of `image`.
+fn has_result_of(goal: &Image, record: &Record, image: &Image) -> bool {
+    const RECOVERY_UNCHANGED: i8 = -1;
+
+    let Record::PartitionChange(change) = record else {
+        return false;
+    };
+    // Only the replay tells whether these fields are valid.
+    if change.replicas.is_some()
+        || change.directories.is_some()
+        || change.leader_recovery_state != RECOVERY_UNCHANGED
+    {
+        return false;
+    }
+
+    // Each change increments the partition epoch, so no other change lies between the two states.
+    let epoch_in = |image: &Image| {
+        let found = image.partition(change.topic_id, PartitionId(change.partition_id))?;
+        Some(found.state.partition_epoch())
+    };
+    epoch_in(image).is_some_and(|epoch| epoch_in(goal) == Some(epoch.wrapping_add(1)))
 }
 
 /// Whether no other ACL matches all resources of `added`. `acls` may contain `added` or not.
@@ -504,42 +444,6 @@ impl<V> Collector<'_, V> {
 pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
     let mut matching = acls.matching(added.resource_type, &added.resource_name);
     !matching.any(|other| other != added && other.covers(added))
-}
-
-fn partition_of(image: &Image, record: &Record) -> Option<(Uuid, i32)> {
-    let (topic, index) = match record {
-        Record::Partition(partition) => (partition.topic_id, partition.partition_id),
-        Record::PartitionChange(change) => (change.topic_id, change.partition_id),
-        _ => return None,
-    };
-    image.topic_by_id(topic).map(|_| (topic, index))
-}
-
-/// Finds the changes between two images. `after` is `whole`, or an excerpt of that.
-fn compare(
-    (before, after): (&Image, &Image),
-    whole: &Image,
-    show_secrets: bool,
-    mut sink: impl FnMut(Change),
-) {
-    let changes = Changes {
-        before: (before, Provenance::NONE),
-        after: (after, Provenance::NONE),
-        show_secrets,
-    };
-
-    let compared = changes.each(&mut |mut difference| {
-        // An excerpt lacks the topic.
-        if let Change::Config(config) = &mut difference
-            && config.resource.kind == configs::TOPIC
-        {
-            let topic = whole.topic_by_name(&config.resource.name);
-            config.topic_id = topic.map(|topic| topic.id());
-        }
-        sink(difference);
-        Ok(())
-    });
-    compared.expect("the sink does not fail");
 }
 
 /// Whether a record can cause an event; with `topic`, one of that topic or of a broker. The image
@@ -579,8 +483,9 @@ mod tests {
     use kraftd_core::records::batch::BatchBuilder;
     use kraftd_core::records::{
         AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord,
-        PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
+        PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
     };
+    use kraftd_core::types::Uuid;
 
     use super::*;
 

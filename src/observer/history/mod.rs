@@ -6,8 +6,7 @@
 //! | job | file | function |
 //! |---|---|---|
 //! | turn a committed batch into events | `feed.rs` | `apply` |
-//! | copy only the entry that a record changes | `excerpt.rs` | `excerpt` |
-//! | give events only to the last of many records | `surplus.rs` | `of` |
+//! | tell what one record changes | `derive.rs` | `changes_of` |
 //! | write the differences between two images | `diff.rs` | `write_text_of` |
 //! | put a change into words | `change/words.rs` | `text` |
 //! | select events by topic, broker and kind | `filter.rs` | `accepts` |
@@ -21,14 +20,13 @@
 pub mod causes;
 pub mod change;
 pub mod client_events;
+mod derive;
 pub mod diff;
-pub mod effects;
-mod excerpt;
+mod effects;
 pub mod feed;
 pub mod filter;
 pub(super) mod scanner;
-pub mod surplus;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod throttles;
 pub mod undo;

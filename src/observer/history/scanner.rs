@@ -1,25 +1,21 @@
 //! Finds the changes that can break clients during the replay of a command.
 //!
-//! The [`Feed`](super::feed::Feed) compares images, which costs ten times as much as a replay. The
-//! scanner only looks up the old value of a few types of record, so changes of partitions cost
-//! nothing, and cannot displace other changes.
+//! Unlike the [`Feed`](super::feed::Feed), the scanner derives the changes of only a few types of
+//! record. So changes of partitions cost nothing, and cannot displace other changes.
 
 use std::sync::Arc;
 
-use kraftd_core::image::{Acl, ConfigResource, Image, configs};
-use kraftd_core::records::{
-    AccessControlEntryRecord, ClientQuotaRecord, ConfigRecord, Record, UserScramCredentialRecord,
-};
+use kraftd_core::image::{Image, configs};
+use kraftd_core::records::Record;
 use kraftd_core::types::{Offset, Timestamp, Uuid};
 use kraftd_shell::storage::reader::{Replay, ReplayedRecord};
 
-use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
+use super::change::{Change, ConfigChange, Definition, Pair};
 use super::client_events::{ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS};
-use super::excerpt::quota_entity;
+use super::derive::changes_of;
 use super::feed::{Event, is_first_acl};
 use super::filter::is_bookkeeping;
 use crate::observer::tree::Provenance;
-use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 
 /// Once the scanner has found this many changes, it ignores all records except the last
 /// `CHANGES_MAX` of the log. That bounds its time and memory, and still finds the newest changes.
@@ -86,7 +82,7 @@ impl Creation {
             offset: Offset(self.position.offset.0 + topic.partition_count() as i64),
             ..self.position
         };
-        let values = Pair::new(None, Some(Definition::outline(topic)));
+        let values = Pair::new(None, Some(Definition::of(topic)));
         let change = Change::Topic(topic.name().to_owned(), Box::new(values));
         Some(Event::new(position, change))
     }
@@ -174,13 +170,16 @@ impl ChangeScanner {
             return;
         }
 
-        let Some(change) = change_of(image, record) else {
+        // Only the deletion of a topic has further changes: those of its configs.
+        let Some(mut change) = changes_of(image, record, false).into_iter().next() else {
             return;
         };
-        let mut event = Event::new(position_of(step), change);
-        if let Record::AccessControlEntry(added) = record {
-            event.adds_first_acl = is_first_of_its_resource(image, added);
+        if let Change::Config(ConfigChange { values, .. }) = &mut change {
+            let [before, after] = values.map(|value| value.chars().take(VALUE_CHARS_MAX).collect());
+            *values = Pair { before, after };
         }
+        let mut event = Event::new(position_of(step), change);
+        event.note_first_acl(image.acls());
         self.add(image, event);
     }
 
@@ -211,134 +210,24 @@ impl ChangeScanner {
 fn is_candidate(image: &Image, record: &Record) -> bool {
     match record {
         Record::AccessControlEntry(acl) => {
-            acl.permission_type == ACL_DENY || is_first_of_its_resource(image, acl)
+            acl.permission_type == ACL_DENY || is_first_acl(image.acls(), &acl.into())
         }
-        Record::Config(config) => !is_bookkeeping(&config.name),
-        Record::RemoveAccessControlEntry(_)
+        Record::Config(config) if is_bookkeeping(&config.name) => false,
+        // The configs of a new topic precede its partitions.
+        Record::Config(config) if config.resource_type == configs::TOPIC => {
+            let topic = image.topic_by_name(&config.resource_name);
+            topic.is_some_and(|topic| topic.partition_count() > 0)
+        }
+        Record::UserScramCredential(set) => {
+            let mut existing = image.scram_of(&set.name);
+            existing.any(|(mechanism, _)| mechanism == set.mechanism)
+        }
+        Record::Config(_)
+        | Record::RemoveAccessControlEntry(_)
         | Record::ClientQuota(_)
-        | Record::UserScramCredential(_)
         | Record::RemoveUserScramCredential(_)
         | Record::RemoveTopic(_)
         | Record::FeatureLevel(_) => true,
         _ => false,
     }
-}
-
-/// Whether no other ACL covers the resource of `added`. Each new ACL costs one lookup, so only its
-/// resource pattern is copied.
-fn is_first_of_its_resource(image: &Image, added: &AccessControlEntryRecord) -> bool {
-    let pattern = Acl {
-        resource_type: added.resource_type,
-        resource_name: added.resource_name.clone(),
-        pattern_type: added.pattern_type,
-        principal: String::new(),
-        host: String::new(),
-        operation: added.operation,
-        permission_type: added.permission_type,
-    };
-    is_first_acl(image.acls(), &pattern)
-}
-
-/// What a record that passed [`is_candidate`] changes in `image`. `None` if that is nothing, or
-/// harmless.
-fn change_of(image: &Image, record: &Record) -> Option<Change> {
-    match record {
-        Record::AccessControlEntry(added) => {
-            // Only the image converts a record into an ACL.
-            let mut excerpt = Image::empty();
-            excerpt.replay(record, Offset::ZERO).ok()?;
-            let acl = excerpt.acls().by_id().get(&added.id)?;
-            let values = Pair::new(None, Some(acl.as_ref().clone()));
-            Some(Change::Acl(added.id, Box::new(values)))
-        }
-        Record::RemoveAccessControlEntry(removed) => {
-            let acl = image.acls().by_id().get(&removed.id)?;
-            let values = Pair::new(Some(acl.as_ref().clone()), None);
-            Some(Change::Acl(removed.id, Box::new(values)))
-        }
-        Record::RemoveTopic(removed) => {
-            let topic = image.topic_by_id(removed.topic_id)?;
-            let values = Pair::new(Some(Definition::outline(topic)), None);
-            Some(Change::Topic(topic.name().to_owned(), Box::new(values)))
-        }
-        Record::RemoveUserScramCredential(removed) => {
-            let key = (removed.name.clone(), removed.mechanism);
-            Some(Change::Scram(key, Pair::new(Some(REDACTED.into()), None)))
-        }
-        Record::UserScramCredential(credential) => scram_change(image, credential),
-        Record::Config(config) => config_change(image, config),
-        Record::ClientQuota(quota) => quota_change(image, quota),
-        Record::FeatureLevel(feature) => {
-            // The image has no entry for a feature at level 0.
-            let entry = |level: i16| (level != 0).then_some(level);
-            let before = entry(image.features().level(&feature.name));
-            let after = entry(feature.feature_level);
-            let values = Pair { before, after };
-            (before != after).then(|| Change::Feature(feature.name.clone(), values))
-        }
-        _ => None,
-    }
-}
-
-fn scram_change(image: &Image, record: &UserScramCredentialRecord) -> Option<Change> {
-    let key = (record.name.clone(), record.mechanism);
-    let old = image.scram().get(&key)?;
-
-    // The stored key depends on the password, the salt and the iterations.
-    if old.stored_key == record.stored_key {
-        return None;
-    }
-
-    let values = Pair::new(Some(REDACTED.into()), Some(REDACTED.into()));
-    Some(Change::Scram(key, values))
-}
-
-fn config_change(image: &Image, record: &ConfigRecord) -> Option<Change> {
-    let mut topic_id = None;
-    if record.resource_type == configs::TOPIC {
-        let topic = image.topic_by_name(&record.resource_name)?;
-        // The configs of a new topic precede its partitions.
-        if topic.partition_count() == 0 {
-            return None;
-        }
-        topic_id = Some(topic.id());
-    }
-
-    let resource = ConfigResource {
-        kind: record.resource_type,
-        name: record.resource_name.clone(),
-    };
-    let present = image.config(&resource);
-    let old = present.and_then(|all| all.get(&record.name));
-    let new = record.value.as_deref();
-    if old == new {
-        return None;
-    }
-
-    let kind = if is_secret_config(record.resource_type, &record.name) {
-        ConfigKind::Secret
-    } else {
-        ConfigKind::Plain
-    };
-    let shown = |value: &str| match kind {
-        ConfigKind::Secret => REDACTED.to_owned(),
-        _ => value.chars().take(VALUE_CHARS_MAX).collect(),
-    };
-    Some(Change::Config(ConfigChange {
-        resource,
-        key: record.name.clone(),
-        values: Pair::new(old.map(shown), new.map(shown)),
-        kind,
-        topic_id,
-    }))
-}
-
-fn quota_change(image: &Image, record: &ClientQuotaRecord) -> Option<Change> {
-    let entity = quota_entity(record);
-    let quotas = image.quotas().get(&entity);
-    let before = quotas.and_then(|all| all.get(&record.key)).copied();
-    let after = (!record.remove).then_some(record.value);
-
-    let values = Pair { before, after };
-    (before != after).then(|| Change::Quota(entity, record.key.clone(), values))
 }

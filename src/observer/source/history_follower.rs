@@ -6,31 +6,26 @@ use std::sync::Arc;
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{Admission, Visitor};
 use kraftd_core::node::PublishedState;
+use kraftd_core::records::Record;
 use kraftd_core::records::batch::Batch;
-use kraftd_core::records::{PartitionChangeRecord, Record};
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::Timeline;
 use kraftd_diagnosis::facts::series::{Series, SeriesRecorder};
 use kraftd_shell::storage::listing;
 use kraftd_shell::storage::reader::Source;
-use tokio::time::Instant;
 
 use super::follower::{LogFollower, Read, snapshot_for};
 use super::live::Live;
 use super::past::{self, At, Start, Target};
-use super::recent::{EVENTS_MAX, Recent};
+use super::recent::Recent;
 use super::timeline;
 use crate::observer::history::causes::Causes;
-use crate::observer::history::feed::Feed;
+use crate::observer::history::feed::{Feed, is_routine};
 use crate::observer::history::filter::Filter;
-use crate::observer::history::surplus::Surplus;
 use crate::observer::tree::Provenance;
 
 /// The maximum number of reads, each of about 1 MiB, in one step.
 const READS_MAX: usize = 8;
-/// How many partition changes get an event in each step of a burst. More would be wasted, because
-/// the events of the next step push them out of the recent changes.
-const BURST_EVENTS: usize = 100;
 
 pub struct HistoryFollower {
     /// The reader of the log; `None` until the node has records.
@@ -42,8 +37,6 @@ pub struct HistoryFollower {
     causes: Causes,
     timeline: Arc<Timeline>,
     series: SeriesRecorder,
-    /// The follower has reached the end of the log at least once since the node caught up.
-    has_caught_up: bool,
 }
 
 /// Shows each record to the timeline and the series.
@@ -74,7 +67,6 @@ impl HistoryFollower {
             feed: Feed::new(image, start.offset, start.offset, false),
             causes: Causes::new(&Filter::ALL),
             timeline: Arc::default(),
-            has_caught_up: false,
         }
     }
 
@@ -118,6 +110,11 @@ impl HistoryFollower {
         }
     }
 
+    /// Whether a request still reads the timeline, so that a step would have to copy it.
+    pub fn is_timeline_in_use(&self) -> bool {
+        Arc::strong_count(&self.timeline) > 1
+    }
+
     /// Reads a limited part of the log up to `published`, and adds its changes to `recent`.
     ///
     /// # Errors
@@ -140,8 +137,7 @@ impl HistoryFollower {
             timeline::add(Arc::make_mut(&mut self.timeline), &batch, published.end);
         }
         if !batches.is_empty() {
-            let is_burst = self.has_caught_up && live.activity().is_burst(Instant::now());
-            self.replay(&batches, is_burst && !recent.has_subscribers(), recent);
+            self.replay(&batches, published, recent);
         }
 
         if let Some(history_start) = self.timeline.wanted_baseline_offset() {
@@ -153,7 +149,6 @@ impl HistoryFollower {
         // With the node's own image, the metadata is in memory only once.
         if self.feed.end() == published.end && !published.has_open_transaction {
             self.feed.adopt(published.image.clone(), published.end);
-            self.has_caught_up |= published.is_current;
         }
         Ok(())
     }
@@ -197,36 +192,40 @@ impl HistoryFollower {
         Ok(batches)
     }
 
-    fn replay(&mut self, batches: &[Batch], is_burst: bool, recent: &Recent) {
-        let change_key = Record::from(PartitionChangeRecord::default())
-            .record_type()
-            .api_key;
-        let mut surplus = Surplus::of(batches, EVENTS_MAX, |api_key| {
-            if is_burst && api_key == change_key {
-                BURST_EVENTS
-            } else {
-                EVENTS_MAX
-            }
-        });
+    fn replay(&mut self, batches: &[Batch], published: &PublishedState, recent: &Recent) {
+        let last_other = batches.iter().rposition(|batch| !is_routine(batch));
+        let (earlier, routine) = batches.split_at(last_other.map_or(0, |at| at + 1));
+        for batch in earlier {
+            self.add(batch, None, recent);
+        }
 
-        let timeline = Arc::make_mut(&mut self.timeline);
-        for batch in batches {
-            if batch.is_control() {
-                timeline.add_batch(batch, batch.end_offset());
-            }
-            let mut recorders = Recorders {
-                timeline,
-                series: &mut self.series,
-                time: batch.max_timestamp(),
-            };
-            let (events, counted) = self.feed.apply_beside(batch, &mut surplus, &mut recorders);
-            self.series.end_batch(self.feed.image(), batch);
-
-            let lines = self.causes.push_with(&events, &counted);
-            recent.skip(&surplus);
-            recent.push(events, lines);
+        // With the node's image as its goal, the feed leaves partitions of its own image outdated.
+        // So the step must end by adopting that image, and nothing may count them until then.
+        let is_goal = routine.last().map(Batch::end_offset) == Some(published.end)
+            && !published.has_open_transaction
+            && !self.series.needs_recount_for(&published.image);
+        for batch in routine {
+            self.add(batch, is_goal.then_some(&published.image), recent);
         }
         recent.set_open_line(self.causes.open_line());
+    }
+
+    fn add(&mut self, batch: &Batch, goal: Option<&Image>, recent: &Recent) {
+        let timeline = Arc::make_mut(&mut self.timeline);
+        if batch.is_control() {
+            timeline.add_batch(batch, batch.end_offset());
+        }
+
+        let mut recorders = Recorders {
+            timeline,
+            series: &mut self.series,
+            time: batch.max_timestamp(),
+        };
+        let events = self.feed.apply_beside(batch, goal, &mut recorders);
+        self.series.end_batch(self.feed.image(), batch);
+
+        let lines = self.causes.push(&events);
+        recent.push(events, lines);
     }
 
     /// Continues with the oldest snapshot from `log_start` on, because the log before is missing.

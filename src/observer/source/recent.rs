@@ -10,7 +10,6 @@ use super::past::Start;
 use crate::observer::history::causes::Line;
 use crate::observer::history::change::Change;
 use crate::observer::history::feed::Event;
-use crate::observer::history::surplus::Surplus;
 
 /// The maximum number of entries in each ring.
 pub const EVENTS_MAX: usize = 2_000;
@@ -165,17 +164,6 @@ impl Recent {
 
     pub fn set_open_line(&self, line: Option<Line>) {
         self.lock().open_line = line.map(Arc::new);
-    }
-
-    /// Notes the changes that the feed has left out.
-    pub fn skip(&self, surplus: &Surplus) {
-        let mut kept = self.lock();
-        if let Some(offset) = surplus.last_partition_change {
-            kept.miss(offset);
-        }
-        if let Some((offset, time)) = surplus.last_other_change {
-            kept.start_after(offset, time);
-        }
     }
 
     /// Begins anew, with the events from `offset` on.

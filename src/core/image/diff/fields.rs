@@ -1,62 +1,56 @@
 //! The fields in which two states of a partition or broker differ.
 
-use super::super::{Broker, Partition};
+use super::super::{Broker, PartitionValue};
 
 /// A field of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PartitionField {
-    /// The assigned replicas ([`Partition::replicas`]).
+    /// The assigned replicas ([`PartitionValue::replicas`]).
     Replicas,
-    /// The in-sync replicas ([`Partition::isr`]).
+    /// The in-sync replicas ([`PartitionValue::isr`]).
     Isr,
-    /// The replicas that a reassignment adds ([`Partition::adding`]).
+    /// The replicas that a reassignment adds ([`PartitionValue::adding`]).
     Adding,
-    /// The replicas that a reassignment removes ([`Partition::removing`]).
+    /// The replicas that a reassignment removes ([`PartitionValue::removing`]).
     Removing,
-    /// The eligible leader replicas ([`Partition::elr`]).
+    /// The eligible leader replicas ([`PartitionValue::elr`]).
     Elr,
-    /// The last known eligible leader replicas ([`Partition::last_known_elr`]).
+    /// The last known eligible leader replicas ([`PartitionValue::last_known_elr`]).
     LastKnownElr,
-    /// The log directories of the replicas ([`Partition::directories`]).
+    /// The log directories of the replicas ([`PartitionValue::directories`]).
     Directories,
-    /// The partition's leader ([`Partition::leader`]).
+    /// The partition's leader ([`PartitionValue::leader`]).
     Leader,
-    /// The leader epoch ([`Partition::leader_epoch`]).
+    /// The leader epoch ([`PartitionValue::leader_epoch`]).
     LeaderEpoch,
-    /// The partition epoch ([`Partition::partition_epoch`]).
+    /// The partition epoch ([`PartitionValue::partition_epoch`]).
     PartitionEpoch,
-    /// The leader recovery state ([`Partition::recovering`]).
+    /// The leader recovery state ([`PartitionValue::recovering`]).
     Recovering,
 }
 
 impl PartitionField {
     /// The fields that differ, in the order of the variants.
     #[must_use]
-    pub fn between(before: Partition<'_>, after: Partition<'_>) -> Vec<Self> {
+    pub fn between(before: &PartitionValue, after: &PartitionValue) -> Vec<Self> {
         differing_fields([
-            (Self::Replicas, before.replicas() != after.replicas()),
-            (Self::Isr, before.isr() != after.isr()),
-            (Self::Adding, before.adding() != after.adding()),
-            (Self::Removing, before.removing() != after.removing()),
-            (Self::Elr, before.elr() != after.elr()),
+            (Self::Replicas, before.replicas != after.replicas),
+            (Self::Isr, before.isr != after.isr),
+            (Self::Adding, before.adding != after.adding),
+            (Self::Removing, before.removing != after.removing),
+            (Self::Elr, before.elr != after.elr),
             (
                 Self::LastKnownElr,
-                before.last_known_elr() != after.last_known_elr(),
+                before.last_known_elr != after.last_known_elr,
             ),
-            (
-                Self::Directories,
-                before.directories() != after.directories(),
-            ),
-            (Self::Leader, before.leader() != after.leader()),
-            (
-                Self::LeaderEpoch,
-                before.leader_epoch() != after.leader_epoch(),
-            ),
+            (Self::Directories, before.directories != after.directories),
+            (Self::Leader, before.leader != after.leader),
+            (Self::LeaderEpoch, before.leader_epoch != after.leader_epoch),
             (
                 Self::PartitionEpoch,
-                before.partition_epoch() != after.partition_epoch(),
+                before.partition_epoch != after.partition_epoch,
             ),
-            (Self::Recovering, before.recovering() != after.recovering()),
+            (Self::Recovering, before.recovering != after.recovering),
         ])
     }
 }

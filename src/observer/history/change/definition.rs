@@ -42,26 +42,12 @@ impl Definition {
         texts.map(String::len).sum()
     }
 
-    /// A definition with only the topic's id, its number of partitions and its brokers, which is
-    /// much faster to build.
-    pub(in crate::observer::history) fn outline(topic: TopicRef<'_>) -> Self {
-        let mut brokers = BTreeSet::new();
-        for (_, partition) in topic.partitions() {
-            brokers.extend(partition.replicas());
-        }
-
-        Self {
-            id: topic.id(),
-            partitions: topic.partition_count(),
-            brokers,
-            ..Self::default()
-        }
-    }
-
     pub(in crate::observer::history) fn of(topic: TopicRef<'_>) -> Self {
         let mut assignment = String::new();
         let mut counts = BTreeSet::new();
+        let mut brokers = BTreeSet::new();
         for (_, partition) in topic.partitions() {
+            brokers.extend(partition.replicas());
             let replicas = partition.replicas().iter();
             let replicas = replicas.filter(|id| !partition.adding().contains(id));
             counts.insert(replicas.clone().count());
@@ -80,12 +66,14 @@ impl Definition {
 
         let mut partitions = topic.partitions();
         Self {
+            id: topic.id(),
+            partitions: topic.partition_count(),
             was_moving: partitions.any(|(_, partition)| partition.reassigning()),
             replicas: counts.last().copied().unwrap_or(0),
             assignment: is_usable.then_some(assignment),
             configs: known,
             unknown_keys: unknown.into_iter().map(|(key, _)| key).collect(),
-            ..Self::outline(topic)
+            brokers,
         }
     }
 }

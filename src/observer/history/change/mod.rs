@@ -10,8 +10,8 @@ mod words;
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::image::diff::{self, BrokerField, PartitionField};
 use kraftd_core::image::{
-    Acl, Broker, ConfigResource, Controller, PartitionValue, QuotaEntity, ScramKey, ZkMigration,
-    configs,
+    Acl, Broker, ConfigResource, Controller, PartitionValue, QuotaEntity, ScramKey, TopicRef,
+    ZkMigration, configs,
 };
 use kraftd_core::raft::VoterNode;
 use kraftd_core::records::comparison::{Comparison, Doubt};
@@ -22,6 +22,7 @@ use serde_json::Value;
 
 pub use self::definition::Definition;
 pub use self::words::{Style, is_shortened};
+use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 
 /// The type of an ACL's resource that is a topic.
 const ACL_TOPIC: i8 = 2;
@@ -36,6 +37,14 @@ pub struct Pair<T> {
 impl<T> Pair<T> {
     pub(super) const fn new(before: Option<T>, after: Option<T>) -> Self {
         Self { before, after }
+    }
+
+    /// `None` if the values are equal.
+    pub(super) fn changed(before: Option<T>, after: Option<T>) -> Option<Self>
+    where
+        T: PartialEq,
+    {
+        (before != after).then_some(Self { before, after })
     }
 
     pub(super) fn of<K, V: Copy>(change: &diff::Change<K, V>, own: impl Fn(V) -> T) -> Self {
@@ -101,6 +110,25 @@ pub struct PartitionChange {
 }
 
 impl PartitionChange {
+    pub(super) fn new(
+        topic: TopicRef<'_>,
+        index: PartitionId,
+        values: Pair<PartitionValue>,
+        is_unclean: bool,
+    ) -> Box<Self> {
+        let both = values.both();
+        Box::new(Self {
+            topic: topic.name().to_owned(),
+            topic_id: topic.id(),
+            index,
+            fields: both.map_or_default(|(old, new)| PartitionField::between(old, new)),
+            values,
+            is_unclean,
+            rescue: None,
+            comparison: None,
+        })
+    }
+
     /// Why the election may have erased messages of another replica.
     pub fn doubt(&self) -> Option<Doubt> {
         self.comparison.as_ref()?.doubt()
@@ -123,15 +151,11 @@ impl PartitionChange {
 
     /// Whether the ISR has lost members, and whether it has won some.
     pub fn isr_change(&self) -> (bool, bool) {
-        let both = self.values.both();
-        both.map_or((false, false), |(old, new)| isr_change(&old.isr, &new.isr))
+        let lacks = |one: &[i32], other: &[i32]| one.iter().any(|id| !other.contains(id));
+        self.values
+            .both()
+            .map_or_default(|(old, new)| (lacks(&old.isr, &new.isr), lacks(&new.isr, &old.isr)))
     }
-}
-
-/// Whether an ISR has lost members, and whether it has won some.
-pub(super) fn isr_change(old: &[i32], new: &[i32]) -> (bool, bool) {
-    let lacks = |one: &[i32], other: &[i32]| one.iter().any(|id| !other.contains(id));
-    (lacks(old, new), lacks(new, old))
 }
 
 #[derive(Clone, Debug)]
@@ -142,6 +166,32 @@ pub struct ConfigChange {
     pub kind: ConfigKind,
     /// The id of the topic, if the change comes from the log. A later topic can have the same name.
     pub topic_id: Option<Uuid>,
+}
+
+impl ConfigChange {
+    pub(super) fn new(
+        resource: ConfigResource,
+        key: &str,
+        values: &Pair<&str>,
+        show_secrets: bool,
+    ) -> Self {
+        let is_secret = is_secret_config(resource.kind, key);
+        let is_hidden = is_secret && !show_secrets;
+        let [before, after] =
+            values.map(|value| if is_hidden { REDACTED } else { value }.to_owned());
+
+        Self {
+            resource,
+            key: key.to_owned(),
+            values: Pair { before, after },
+            kind: if is_secret {
+                ConfigKind::Secret
+            } else {
+                ConfigKind::Plain
+            },
+            topic_id: None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

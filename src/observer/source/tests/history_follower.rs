@@ -1,4 +1,4 @@
-//! What a node keeps of more changes than it can list.
+//! What a node keeps of the changes in its log.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,12 +11,14 @@ use kraftd_core::records::{
     BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord, Record,
     RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
-use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
+use kraftd_core::types::{Epoch, Offset, SplitMix, Timestamp, Uuid};
+use kraftd_diagnosis::facts::series::SeriesRecorder;
 use kraftd_shell::storage::copy::CopiedSegment;
 
 use crate::observer::history::causes::Causes;
 use crate::observer::history::feed::{Event, Feed};
 use crate::observer::history::filter::Filter;
+use crate::observer::history::tests::derive::{RandomLog, batch_at};
 use crate::observer::source::history_follower::HistoryFollower;
 use crate::observer::source::live::Live;
 use crate::observer::source::past::Start;
@@ -45,8 +47,7 @@ pub(in crate::observer::source) fn follow(
     (follower, live)
 }
 
-/// Writes batches that are 10 s apart. Returns the node that has followed them, and the events of
-/// each batch from a feed that leaves nothing out.
+/// Writes batches that are 10 s apart. Returns the node that has followed them, and all events.
 fn follow_batches(batches: &[Vec<Record>]) -> (Live, Vec<Event>) {
     follow_at_intervals(10_000, batches)
 }
@@ -127,7 +128,7 @@ fn kept_lines(live: &Live) -> Vec<String> {
 }
 
 #[test]
-fn lines_count_the_changes_that_get_no_event() {
+fn lines_count_the_changes_whose_events_are_displaced() {
     const PARTITIONS: i32 = 3_000;
     let broker = RegisterBrokerRecord {
         broker_id: 1,
@@ -231,7 +232,7 @@ fn line_of_a_broker_has_all_slices_of_its_change() {
 }
 
 #[test]
-fn many_records_of_one_type_hide_only_their_own_older_events() {
+fn records_that_change_nothing_displace_no_event() {
     let deletion = RemoveTopicRecord {
         topic_id: topic_id(1),
         ..Default::default()
@@ -248,12 +249,11 @@ fn many_records_of_one_type_hide_only_their_own_older_events() {
     let (events, is_complete) = live.recent().after(Offset(-1));
     let lines = events.iter().map(|event| event.line());
     assert!(lines.eq(all_events.iter().map(Event::line)));
-    // The node cannot know that the records without an event have changed nothing.
-    assert!(!is_complete);
+    assert!(is_complete);
 }
 
 #[test]
-fn new_topic_gets_its_whole_event_or_none() {
+fn newest_topics_keep_their_events() {
     let topics = Vec::from_iter((0..2_500).flat_map(|number| topic(number, 2)));
     let (live, all_events) = follow_batches(&[topics]);
 
@@ -263,5 +263,56 @@ fn new_topic_gets_its_whole_event_or_none() {
     assert!(lines.eq(newest.iter().map(Event::line)));
     // Each topic has a config, which is an event of another kind.
     assert_eq!(live.recent().newest().len(), 2 * EVENTS_MAX);
-    assert_eq!(kept_lines(&live).len(), EVENTS_MAX);
+    // The last line is still open, and so is not in its ring.
+    assert_eq!(kept_lines(&live).len(), EVENTS_MAX + 1);
+}
+
+#[test]
+fn history_of_random_logs_does_not_depend_on_the_images_that_the_node_publishes() {
+    for seed in 0..60 {
+        let mut log = RandomLog(SplitMix::new(seed));
+        let dir = tempfile::tempdir().unwrap();
+        let mut segment = CopiedSegment::create(dir.path(), Offset::ZERO).unwrap();
+        let (mut follower, live) = follow(dir.path(), &PublishedState::empty());
+
+        // These replay every record.
+        let mut feed = Feed::new(Image::empty(), Offset::ZERO, Offset::ZERO, false);
+        let mut series = SeriesRecorder::new(feed.image(), Offset::ZERO, Timestamp(0), None);
+        let mut expected = Vec::new();
+
+        for _ in 0..40 {
+            let min_isr = log.pick(&[None, None, None, None, Some(2)]);
+            series.assume_min_isr(min_isr);
+            for _ in 0..log.pick(&[1, 2, 4]) {
+                let batch = batch_at(feed.end(), &log.groups(feed.image()).concat());
+                segment.append(batch.bytes()).unwrap();
+                expected.extend(feed.apply_beside(&batch, None, &mut series));
+                series.end_batch(feed.image(), &batch);
+            }
+
+            let published = PublishedState {
+                image: feed.image().without_open_transaction().clone(),
+                end: feed.end(),
+                has_open_transaction: feed.image().open_transaction().is_some(),
+                ..PublishedState::empty()
+            };
+            follower
+                .step(&live, &published, live.recent(), min_isr)
+                .unwrap();
+        }
+
+        let (events, is_complete) = live.recent().after(Offset(-1));
+        assert!(is_complete);
+        let lines = Vec::from_iter(events.iter().map(|event| event.line()));
+        assert_eq!(
+            lines,
+            Vec::from_iter(expected.iter().map(Event::line)),
+            "seed {seed}"
+        );
+        assert_eq!(
+            format!("{:?}", follower.series()),
+            format!("{:?}", series.series),
+            "seed {seed}"
+        );
+    }
 }

@@ -340,7 +340,7 @@ fn moved_leader_is_a_change_of_fields() {
     };
     assert_eq!(partition.key, PartitionId(0));
     assert_eq!(
-        PartitionField::between(old, new),
+        PartitionField::between(&old.into(), &new.into()),
         [
             PartitionField::Isr,
             PartitionField::Leader,
