@@ -39,17 +39,12 @@ const STEP_PAUSE: Duration = Duration::from_millis(50);
 /// The pause between two steps while a client waits for events. It only gives requests a chance to
 /// take the follower's lock.
 const SUBSCRIBED_PAUSE: Duration = Duration::from_millis(1);
-/// From this size on, a cluster gets less work in the background while no client reads it.
+/// The longest time for which the follower waits for requests to release the timeline. A slow
+/// download can take much longer.
+const TIMELINE_WAIT_MAX: Duration = Duration::from_secs(1);
+/// From this size on, a page waits less long for the older history.
 const LARGE_CLUSTER_PARTITIONS: usize = 100_000;
-/// How long after a request a cluster counts as being read. Scrapers return much sooner.
-const READ_TIME: Duration = Duration::from_secs(600);
-/// How far the follower may fall behind while no client reads. It is about the log between two
-/// snapshots, and the first request must replay it.
-const UNREAD_RECORDS_MAX: i64 = 500_000;
-/// How often the follower checks whether it must continue, while no client reads.
-const UNREAD_PAUSE: Duration = Duration::from_millis(500);
-/// The maximum number of follower steps that one request runs. They are enough to replay
-/// [`UNREAD_RECORDS_MAX`] records.
+/// The maximum number of follower steps that one request runs.
 const REQUEST_STEPS_MAX: usize = 4;
 /// A node can apply records before its disk has them. A request waits this long for the disk.
 const DISK_WAIT_MAX: Duration = Duration::from_millis(200);
@@ -97,7 +92,6 @@ pub(super) struct Reader {
     pub(super) older_history: OnDemand,
     pub(super) topic_histories: TopicHistories,
     counts: Mutex<Arc<Counts>>,
-    last_request: Mutex<Option<Instant>>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
     recurrences: Mutex<Recurrences>,
@@ -142,7 +136,6 @@ impl Reader {
             older_history,
             topic_histories: TopicHistories::default(),
             counts: Mutex::default(),
-            last_request: Mutex::default(),
             past: Mutex::default(),
             recurrences: Mutex::default(),
         }
@@ -156,21 +149,8 @@ impl Reader {
         self.live.published().image.partition_count() >= LARGE_CLUSTER_PARTITIONS
     }
 
-    /// Whether the cluster is large and no client has read it lately, so that the background work
-    /// can wait for a request. In a small cluster that work is cheap.
-    fn is_unread(&self) -> bool {
-        let is_read = lock(&self.last_request).is_some_and(|time| time.elapsed() < READ_TIME);
-        self.is_large() && !is_read && !self.live.recent().has_subscribers()
-    }
-
-    /// The current metadata, for a request.
-    pub(super) fn now(&self) -> Metadata {
-        *lock(&self.last_request) = Some(Instant::now());
-        self.current()
-    }
-
     /// The current metadata. Blocks while changes are replayed, and their partitions are counted.
-    fn current(&self) -> Metadata {
+    pub(super) fn now(&self) -> Metadata {
         let mut follower = lock(&self.follower);
         // The goal is fixed once: on a busy node, the follower might never reach the newest state.
         let published = self.live.published();
@@ -336,12 +316,12 @@ impl Reader {
 
     /// Diagnoses the cluster and records its problems. Returns how long the diagnosis has taken.
     fn note_problems(&self, acceptance: &Acceptance) -> Duration {
-        if !is_settled(&self.live.published()) || self.is_unread() {
+        if !is_settled(&self.live.published()) {
             return Duration::ZERO;
         }
 
         let start = Instant::now();
-        let metadata = self.current();
+        let metadata = self.now();
         let (status, now) = self.live.status_now();
         let seen = self.observe(metadata, &status, now);
         let subject = seen.subject();
@@ -362,11 +342,12 @@ impl Reader {
     /// Keeps the history current, so that requests find little to read.
     async fn follow_log(&self) {
         let mut pace = Pace::new(self.live.commits());
-        let mut has_caught_up = false;
         loop {
-            while has_caught_up && self.can_fall_behind() {
-                *lock(&self.counts) = Arc::default();
-                sleep(UNREAD_PAUSE).await;
+            // A copy of the timeline would take up to 25 MB. Waiting keeps no further image in
+            // memory, because the request has the same one as the follower.
+            let deadline = Instant::now() + TIMELINE_WAIT_MAX;
+            while lock(&self.follower).is_timeline_in_use() && Instant::now() < deadline {
+                sleep(STEP_PAUSE).await;
             }
 
             // During a burst, an old image soon shares no memory with the node's, and a comparison
@@ -380,7 +361,6 @@ impl Reader {
                 let before = follower.position();
                 let goal = self.live.published();
                 let result = follower.step(&self.live, &goal, self.live.recent(), self.min_isr());
-                has_caught_up = goal.is_current && follower.position() >= goal.end;
                 ([before, follower.position(), goal.end], result.err())
             });
             if let Some((offsets, fault)) = step {
@@ -393,15 +373,6 @@ impl Reader {
                 sleep(STEP_PAUSE).await;
             }
         }
-    }
-
-    /// Whether the follower may leave the new records to the next request. Each step frees an old
-    /// image and builds events, so a few large steps cost less than many small ones.
-    fn can_fall_behind(&self) -> bool {
-        let published = self.live.published();
-        let position = lock(&self.follower).position();
-        let is_log_kept = published.log_start <= position;
-        self.is_unread() && is_log_kept && published.end.0 - position.0 < UNREAD_RECORDS_MAX
     }
 
     /// Adds the changes before the snapshot that the node has started with, once a request needs
