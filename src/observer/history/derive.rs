@@ -33,7 +33,7 @@ pub(super) enum PendingChanges {
     /// The same for the registration of a broker.
     Broker(NodeId, Option<Broker>),
     /// The image before a rare record, or one that does not name the entries that it changes.
-    Comparison(Image),
+    Comparison(Box<Image>),
 }
 
 impl PendingChanges {
@@ -61,7 +61,7 @@ impl PendingChanges {
             | Record::ClearElr(_)
             | Record::RegisterController(_)
             | Record::UnregisterController(_)
-            | Record::ZkMigrationState(_) => Self::Comparison(image.clone()),
+            | Record::ZkMigrationState(_) => Self::Comparison(Box::new(image.clone())),
             _ => Self::Known(changes_of(image, record, show_secrets)),
         }
     }
