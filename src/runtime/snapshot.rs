@@ -8,7 +8,7 @@ use kraftd_core::disk::StoredSnapshot;
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{BadRecord, OnFault, Replayer, SkippedRecords, Visitor};
 use kraftd_core::node::{Event, FailedSnapshotLoad, ReplayedSnapshot};
-use kraftd_core::records::{DecodeError, Record, VersionedRecord};
+use kraftd_core::records::{DecodeError, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 use kraftd_shell::storage::named::NamedPath;
 use kraftd_shell::storage::reader::read_ahead;
@@ -73,12 +73,14 @@ pub fn load_whole<'a>(
     })
 }
 
-/// The records of one batch with their numbers, or why they cannot be used.
+/// The records of one batch, or why they cannot be used.
 #[derive(Default)]
 struct Decoded {
     /// The position of the batch in the file.
     position: u64,
-    records: Vec<(Offset, Result<Record, DecodeError>)>,
+    /// The number of the first record in the snapshot.
+    first_number: Offset,
+    records: Vec<Result<VersionedRecord, DecodeError>>,
 }
 
 /// Replays the snapshot `id` of the partition's directory from the empty image. A second thread
@@ -102,22 +104,19 @@ pub(super) fn load<'a>(
     let mut loading = Loading::start(file.bytes());
     let mut replayer = Replayer::empty(if skips { OnFault::Skip } else { OnFault::Stop });
     let decode = |decoded: &mut Decoded| {
-        decoded.records.clear();
         // Batches follow one another without a gap.
         decoded.position = end;
+        // `read_ahead` also replays the buffer after the end or an error. It must be empty then.
+        let mut records = std::mem::take(&mut decoded.records);
         let Some(batch) = batches.next().transpose()? else {
             return Ok(false);
         };
         end += batch.size() as u64;
-        if batch.is_control() {
-            return Ok(true);
-        }
 
-        for record in batch.records() {
-            let record = record.with_context(file_name)?;
-            let value = record.value.as_deref().unwrap_or_default();
-            decoded.records.push((record.offset, decode_record(value)));
-        }
+        batch.decode_into(&mut records).with_context(file_name)?;
+        records.iter_mut().for_each(reject_transaction_mark);
+        decoded.first_number = batch.base_offset();
+        decoded.records = records;
         Ok(true)
     };
 
@@ -130,12 +129,12 @@ pub(super) fn load<'a>(
     Ok((replayer.into_image(), skipped_records))
 }
 
-fn decode_record(value: &[u8]) -> Result<Record, DecodeError> {
-    let decoded = VersionedRecord::decode(value)?;
-    if decoded.record.is_transaction_mark() {
-        return Err(DecodeError::TransactionInSnapshot(decoded.record.name()));
+fn reject_transaction_mark(decoded: &mut Result<VersionedRecord, DecodeError>) {
+    if let Ok(VersionedRecord { record, .. }) = decoded
+        && record.is_transaction_mark()
+    {
+        *decoded = Err(DecodeError::TransactionInSnapshot(record.name()));
     }
-    Ok(decoded.record)
 }
 
 /// The number of a record in the snapshot, where all records have the same offset.
@@ -148,11 +147,14 @@ impl Visitor for Numbered {
 }
 
 fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::Result<()> {
+    let numbers = (0..).map(|index| batch.first_number.plus(index));
+    let numbered_records = Vec::from_iter(numbers.zip(&batch.records));
     replayer.replay_in_bulk(
-        &batch.records,
-        |(_, record)| Some((record.as_ref().ok()?, offset)),
-        |replayer, (number, record)| {
-            let replayed = replayer.visit(record.as_ref(), offset, &mut Numbered(*number));
+        &numbered_records,
+        |(_, decoded)| Some((&decoded.as_ref().ok()?.record, offset)),
+        |replayer, (number, decoded)| {
+            let record = decoded.as_ref().map(|versioned| &versioned.record);
+            let replayed = replayer.visit(record, offset, &mut Numbered(*number));
             replayed.map_err(|bad| {
                 let position = batch.position;
                 let why = bad.cause;
@@ -164,7 +166,7 @@ fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::R
 
 #[cfg(test)]
 mod tests {
-    use kraftd_core::records::{BeginTransactionRecord, EndTransactionRecord};
+    use kraftd_core::records::{BeginTransactionRecord, EndTransactionRecord, Record};
     use kraftd_core::types::{Epoch, Timestamp};
     use kraftd_shell::storage::snapshot::SnapshotWriter;
 

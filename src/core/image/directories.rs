@@ -40,6 +40,7 @@ pub(super) struct KnownDirectories(Arc<IndexMap<i32, SmallVec<Uuid, 2>, FixedSta
 impl KnownDirectories {
     /// Returns the compact form of a broker's directory id. A new directory is added to the
     /// broker's list if there is room.
+    #[inline]
     pub(super) fn intern(&mut self, broker: i32, id: Uuid) -> DirectoryRef {
         let known_ids = self
             .0
@@ -61,6 +62,7 @@ impl KnownDirectories {
 
     /// Converts a compact `directory_ref` back to the directory id. `broker` must be the broker
     /// that was passed to [`Self::intern`].
+    #[inline]
     pub(super) fn id(&self, broker: i32, directory_ref: DirectoryRef) -> Uuid {
         match directory_ref {
             DirectoryRef::Position(position) => self.0[&broker][usize::from(position)],

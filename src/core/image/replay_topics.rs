@@ -234,23 +234,17 @@ fn new_row(record: &PartitionRecord, pools: &mut Pools) -> Result<PartitionRow, 
     // The record is valid, so its values can be interned.
     let elr = record.eligible_leader_replicas.as_deref().unwrap_or(&[]);
     let last_known_elr = record.last_known_elr.as_deref().unwrap_or(&[]);
-    let lists_to_intern = [
-        &*record.adding_replicas,
-        &*record.removing_replicas,
-        elr,
-        last_known_elr,
-    ];
-    let [adding_id, removing_id, elr_id, last_known_elr_id] =
-        lists_to_intern.map(|list| match list {
-            [] => 0,
-            _ => pools.broker_lists.intern(list),
-        });
+    let directories = pools.intern_directories(&record.replicas, &directories);
+    let mut intern_list = |list: &[i32]| match list {
+        [] => 0,
+        _ => pools.broker_lists.intern(list),
+    };
     let rare_fields = RareFields {
-        directories: pools.intern_directories(&record.replicas, &directories),
-        adding: adding_id,
-        removing: removing_id,
-        elr: elr_id,
-        last_known_elr: last_known_elr_id,
+        directories,
+        adding: intern_list(&record.adding_replicas),
+        removing: intern_list(&record.removing_replicas),
+        elr: intern_list(elr),
+        last_known_elr: intern_list(last_known_elr),
         recovering,
     };
 

@@ -61,6 +61,38 @@ impl super::batch::Batch {
         records.map(|(offset, raw)| (offset, raw.and_then(|raw| raw.decode())))
     }
 
+    /// Replaces the content of `decoded` with the metadata records, of which a control batch has
+    /// none. A record reuses the memory of the one whose place it takes. So for the similar batches
+    /// of a snapshot, this is several times as fast as [`Self::metadata_records`].
+    ///
+    /// # Errors
+    /// If the bytes between the records are invalid. `decoded` is then meaningless.
+    pub fn decode_into(
+        &self,
+        decoded: &mut Vec<Result<VersionedRecord, DecodeError>>,
+    ) -> Result<(), BatchFault> {
+        let mut records = self.records();
+        let mut index = 0;
+        while !self.is_control()
+            && let Some((_, value)) = records.next_value()?
+        {
+            let decode_new = || VersionedRecord::decode(value).map_err(DecodeError::Record);
+            match decoded.get_mut(index) {
+                Some(Ok(old_record)) => {
+                    if let Err(fault) = old_record.decode_into(value) {
+                        decoded[index] = Err(fault.into());
+                    }
+                }
+                Some(old_error) => *old_error = decode_new(),
+                None => decoded.push(decode_new()),
+            }
+            index += 1;
+        }
+
+        decoded.truncate(index);
+        Ok(())
+    }
+
     /// [`Self::metadata_records`] before they are decoded.
     pub fn numbered_records(
         &self,
@@ -108,17 +140,19 @@ impl VersionedRecord {
     /// If `value` is not exactly one record of a known type and version.
     pub fn decode(value: &[u8]) -> Result<Self, RecordFault> {
         let mut input = Reader::new(value);
-        let frame = input.uvarint()?;
-        if frame != FRAME {
-            return Err(RecordFault::UnknownFrame(frame));
-        }
-
-        let api_key = input.uvarint()?;
-        let found = input.uvarint()?;
-        let version = version_of(api_key, found)?;
+        let (api_key, version) = take_api_key_and_version(&mut input)?;
         let record = Record::take(api_key, version, &mut input)?;
         input.finish()?;
         Ok(Self { version, record })
+    }
+
+    /// Like [`Self::decode`], but overwrites `self`, which is meaningless after a fault.
+    fn decode_into(&mut self, value: &[u8]) -> Result<(), RecordFault> {
+        let mut input = Reader::new(value);
+        let (api_key, version) = take_api_key_and_version(&mut input)?;
+        self.version = version;
+        self.record.take_into(api_key, version, &mut input)?;
+        input.finish()
     }
 
     /// Encodes the whole value.
@@ -167,6 +201,19 @@ impl VersionedRecord {
     pub fn text(&self) -> String {
         text(&self.json())
     }
+}
+
+/// Reads and checks the numbers before the body of a record.
+#[inline(always)]
+fn take_api_key_and_version(input: &mut Reader<'_>) -> Result<(u32, i16), RecordFault> {
+    let frame = input.uvarint()?;
+    if frame != FRAME {
+        return Err(RecordFault::UnknownFrame(frame));
+    }
+
+    let api_key = input.uvarint()?;
+    let version = version_of(api_key, input.uvarint()?)?;
+    Ok((api_key, version))
 }
 
 /// Checks that the type has this version.

@@ -78,6 +78,23 @@ macro_rules! records {
                 }
             }
 
+            /// Like [`Self::take`], but overwrites `self`, and reuses its memory if it has that
+            /// type.
+            pub(super) fn take_into(
+                &mut self,
+                api_key: u32,
+                version: i16,
+                input: &mut Reader<'_>,
+            ) -> Result<(), RecordFault> {
+                match self {
+                    $( Self::$variant(old) if api_key == $key => old.take_into(input, version), )*
+                    _ => {
+                        *self = Self::take(api_key, version, input)?;
+                        Ok(())
+                    }
+                }
+            }
+
             /// The fields at `version`, as Kafka's tools print them.
             #[must_use]
             pub fn json(&self, version: i16) -> Value {

@@ -74,6 +74,7 @@ pub struct UnknownTags(Vec<(u32, Bytes)>);
 impl UnknownTags {
     /// The tags and their bytes, ascending.
     #[must_use]
+    #[inline]
     pub fn as_slice(&self) -> &[(u32, Bytes)] {
         &self.0
     }
@@ -138,10 +139,16 @@ impl TagWriter {
     /// # Errors
     /// If an unknown tag is also a known one.
     pub(crate) fn finish(
-        mut self,
+        &mut self,
         unknown: &UnknownTags,
         out: &mut Vec<u8>,
     ) -> Result<(), RecordFault> {
+        // Most structures have no tagged field.
+        if self.fields.is_empty() && unknown.0.is_empty() {
+            put_uvarint(out, 0);
+            return Ok(());
+        }
+
         for (tag, data) in unknown.as_slice() {
             self.add(*tag, |out| {
                 out.extend_from_slice(data);
@@ -152,7 +159,7 @@ impl TagWriter {
 
         put_uvarint(out, self.fields.len() as u32);
         let mut last = None;
-        for (tag, range) in self.fields {
+        for (tag, range) in self.fields.iter().cloned() {
             if last == Some(tag) {
                 return Err(RecordFault::TagNotWritable(tag));
             }
@@ -169,15 +176,17 @@ impl TagWriter {
 }
 
 /// Reads the tagged section of a structure. `known` reads each field and returns false for unknown
-/// tags.
+/// tags, which replace the content of `unknown`.
 ///
 /// # Errors
 /// If the section is malformed, or the fault of `known`.
+#[inline]
 pub(crate) fn take_tags(
     input: &mut Reader<'_>,
     unknown: &mut UnknownTags,
     mut known: impl FnMut(u32, &mut Reader<'_>) -> Result<bool, RecordFault>,
 ) -> Result<(), RecordFault> {
+    unknown.0.clear();
     let mut last = None;
     for _ in 0..input.uvarint()? {
         let tag = input.uvarint()?;
@@ -220,6 +229,7 @@ macro_rules! message {
         }
 
         impl Default for $name {
+            #[inline]
             fn default() -> Self {
                 Self {
                     $( $field: message!(@or [$($default)?] <$ty>::default()), )*
@@ -235,12 +245,13 @@ macro_rules! message {
                 out: &mut Vec<u8>,
                 version: i16,
             ) -> Result<(), $crate::records::fault::RecordFault> {
-                let unset = Self::default();
                 $({
                     let field = message!(@field $field $since [$($until)?] [$($tag)?]);
                     if field.in_body(version) {
                         self.$field.put(out, version)?;
-                    } else if !field.in_version(version) && self.$field != unset.$field {
+                    } else if !field.in_version(version)
+                        && self.$field != message!(@or [$($default)?] <$ty>::default())
+                    {
                         return Err($crate::records::fault::RecordFault::FieldNotInVersion {
                             structure: stringify!($name),
                             field: field.name,
@@ -255,7 +266,7 @@ macro_rules! message {
                     let field = message!(@field $field $since [$($until)?] [$($tag)?]);
                     if let Some(tag) = field.tag
                         && field.in_version(version)
-                        && self.$field != unset.$field
+                        && self.$field != message!(@or [$($default)?] <$ty>::default())
                     {
                         tags.add(tag, |out| self.$field.put(out, version))?;
                     }
@@ -267,16 +278,25 @@ macro_rules! message {
                 input: &mut $crate::records::wire::Reader<'_>,
                 version: i16,
             ) -> Result<Self, $crate::records::fault::RecordFault> {
-                let mut value = Self::default();
+                $crate::records::wire::take_new(input, version)
+            }
+
+            fn take_into(
+                &mut self,
+                input: &mut $crate::records::wire::Reader<'_>,
+                version: i16,
+            ) -> Result<(), $crate::records::fault::RecordFault> {
                 $({
                     let field = message!(@field $field $since [$($until)?] [$($tag)?]);
                     if field.in_body(version) {
-                        value.$field = $crate::records::wire::Wire::take(input, version)?;
+                        self.$field.take_into(input, version)?;
+                    } else {
+                        self.$field = message!(@or [$($default)?] <$ty>::default());
                     }
                 })*
 
-                let mut unknown = $crate::records::schema::UnknownTags::default();
-                $crate::records::schema::take_tags(input, &mut unknown, |tag, _input| {
+                let unknown = &mut self.unknown_tags;
+                $crate::records::schema::take_tags(input, unknown, |tag, _input| {
                     $(
                         let field = message!(@field $field $since [$($until)?] [$($tag)?]);
                         if field.tag == Some(tag) {
@@ -285,14 +305,13 @@ macro_rules! message {
                                     $crate::records::fault::RecordFault::TagNotInVersion(tag),
                                 );
                             }
-                            value.$field = $crate::records::wire::Wire::take(_input, version)?;
+                            self.$field.take_into(_input, version)?;
                             return Ok(true);
                         }
                     )*
                     Ok(false)
                 })?;
-                value.unknown_tags = unknown;
-                Ok(value)
+                Ok(())
             }
 
             fn json(&self, version: i16) -> serde_json::Value {
@@ -311,6 +330,7 @@ macro_rules! message {
                 serde_json::Value::Object(map)
             }
 
+            #[inline]
             fn has_unknown_tags(&self) -> bool {
                 !self.unknown_tags.as_slice().is_empty() $(|| self.$field.has_unknown_tags())*
             }

@@ -98,6 +98,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Appends an unsigned variable-length integer.
+#[inline]
 pub fn put_uvarint(out: &mut Vec<u8>, mut value: u32) {
     while value >= 0x80 {
         out.push((value & 0x7f) as u8 | 0x80);
@@ -123,6 +124,16 @@ pub trait Wire: Sized {
     /// If the bytes are invalid.
     fn take(input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault>;
 
+    /// Like [`Self::take`], but overwrites `self`, and reuses the memory of its lists and texts.
+    ///
+    /// # Errors
+    /// If the bytes are invalid. `self` is then partly overwritten.
+    #[inline(always)]
+    fn take_into(&mut self, input: &mut Reader<'_>, version: i16) -> Result<(), RecordFault> {
+        *self = Self::take(input, version)?;
+        Ok(())
+    }
+
     /// The JSON form that Kafka's tools print.
     fn json(&self, version: i16) -> Value;
 
@@ -130,6 +141,7 @@ pub trait Wire: Sized {
     fn arbitrary(rng: &mut SplitMix, version: i16) -> Self;
 
     /// Whether the value or a part of it has tagged fields of a newer release.
+    #[inline]
     fn has_unknown_tags(&self) -> bool {
         false
     }
@@ -140,6 +152,7 @@ macro_rules! number {
         impl Wire for $ty {
             const BYTES_MIN: usize = size_of::<Self>();
 
+            #[inline]
             fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
                 out.extend_from_slice(&self.to_be_bytes());
                 Ok(())
@@ -172,6 +185,7 @@ macro_rules! number {
 number!(i8, i16, u16, i32, i64);
 
 impl Wire for bool {
+    #[inline]
     fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.push(u8::from(*self));
         Ok(())
@@ -194,6 +208,7 @@ impl Wire for bool {
 impl Wire for f64 {
     const BYTES_MIN: usize = 8;
 
+    #[inline]
     fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(&self.to_be_bytes());
         Ok(())
@@ -223,6 +238,7 @@ impl Wire for f64 {
 impl Wire for Uuid {
     const BYTES_MIN: usize = 16;
 
+    #[inline]
     fn put(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(self.as_bytes());
         Ok(())
@@ -247,7 +263,7 @@ impl Wire for Uuid {
 }
 
 /// A type with a length or count before its items; it can also be null.
-pub trait Counted: Sized {
+pub trait Counted: Default {
     /// The number of bytes or elements.
     fn count(&self) -> usize;
 
@@ -257,11 +273,16 @@ pub trait Counted: Sized {
     /// If the version does not support the value.
     fn put_items(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault>;
 
-    /// Reads the items.
+    /// Reads the items, in place of the present ones.
     ///
     /// # Errors
     /// If the bytes are invalid.
-    fn take_items(count: usize, input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault>;
+    fn take_items(
+        &mut self,
+        count: usize,
+        input: &mut Reader<'_>,
+        version: i16,
+    ) -> Result<(), RecordFault>;
 
     /// The JSON form of a value that is not null.
     fn json_items(&self, version: i16) -> Value;
@@ -270,11 +291,13 @@ pub trait Counted: Sized {
     fn arbitrary_items(rng: &mut SplitMix, version: i16) -> Self;
 
     /// See [`Wire::has_unknown_tags`].
+    #[inline]
     fn items_have_unknown_tags(&self) -> bool {
         false
     }
 }
 
+#[inline]
 fn put_counted<T: Counted>(
     value: Option<&T>,
     out: &mut Vec<u8>,
@@ -296,15 +319,32 @@ fn take_count(input: &mut Reader<'_>) -> Result<Option<usize>, RecordFault> {
     Ok(count.map(|count| count as usize))
 }
 
+/// Implements [`Wire::take`] for a type that implements [`Wire::take_into`] itself.
+#[inline(always)]
+pub(crate) fn take_new<T: Wire + Default>(
+    input: &mut Reader<'_>,
+    version: i16,
+) -> Result<T, RecordFault> {
+    let mut value = T::default();
+    value.take_into(input, version)?;
+    Ok(value)
+}
+
 impl<T: Counted> Wire for T {
+    #[inline]
     fn put(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
         put_counted(Some(self), out, version)
     }
 
     #[inline(always)]
     fn take(input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault> {
+        take_new(input, version)
+    }
+
+    #[inline(always)]
+    fn take_into(&mut self, input: &mut Reader<'_>, version: i16) -> Result<(), RecordFault> {
         match take_count(input)? {
-            Some(count) => T::take_items(count, input, version),
+            Some(count) => self.take_items(count, input, version),
             None => Err(RecordFault::NullNotAllowed),
         }
     }
@@ -317,22 +357,26 @@ impl<T: Counted> Wire for T {
         Self::arbitrary_items(rng, version)
     }
 
+    #[inline]
     fn has_unknown_tags(&self) -> bool {
         self.items_have_unknown_tags()
     }
 }
 
 impl<T: Counted> Wire for Option<T> {
+    #[inline]
     fn put(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
         put_counted(self.as_ref(), out, version)
     }
 
     #[inline(always)]
     fn take(input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault> {
-        match take_count(input)? {
-            Some(count) => T::take_items(count, input, version).map(Some),
-            None => Ok(None),
-        }
+        let Some(count) = take_count(input)? else {
+            return Ok(None);
+        };
+        let mut value = T::default();
+        value.take_items(count, input, version)?;
+        Ok(Some(value))
     }
 
     fn json(&self, version: i16) -> Value {
@@ -344,6 +388,7 @@ impl<T: Counted> Wire for Option<T> {
         (rng.below(3) != 0).then(|| T::arbitrary_items(rng, version))
     }
 
+    #[inline]
     fn has_unknown_tags(&self) -> bool {
         self.as_ref().is_some_and(T::items_have_unknown_tags)
     }
@@ -354,15 +399,22 @@ impl Counted for String {
         self.len()
     }
 
+    #[inline]
     fn put_items(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(self.as_bytes());
         Ok(())
     }
 
-    fn take_items(count: usize, input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
+    fn take_items(
+        &mut self,
+        count: usize,
+        input: &mut Reader<'_>,
+        _: i16,
+    ) -> Result<(), RecordFault> {
         let bytes = input.bytes(count)?;
         let text = std::str::from_utf8(bytes).map_err(|_| RecordFault::InvalidUtf8)?;
-        Ok(text.to_owned())
+        text.clone_into(self);
+        Ok(())
     }
 
     fn json_items(&self, _: i16) -> Value {
@@ -388,13 +440,20 @@ impl Counted for Bytes {
         self.len()
     }
 
+    #[inline]
     fn put_items(&self, out: &mut Vec<u8>, _: i16) -> Result<(), RecordFault> {
         out.extend_from_slice(self);
         Ok(())
     }
 
-    fn take_items(count: usize, input: &mut Reader<'_>, _: i16) -> Result<Self, RecordFault> {
-        input.bytes(count).map(Self::copy_from_slice)
+    fn take_items(
+        &mut self,
+        count: usize,
+        input: &mut Reader<'_>,
+        _: i16,
+    ) -> Result<(), RecordFault> {
+        *self = Self::copy_from_slice(input.bytes(count)?);
+        Ok(())
     }
 
     fn json_items(&self, _: i16) -> Value {
@@ -410,30 +469,46 @@ impl Counted for Bytes {
 /// The largest initial capacity of a list, so that a wrong count does not allocate memory.
 const ELEMENTS_AT_ONCE: usize = 1024;
 
-// Reading is inlined, because passing a `Result` through memory costs more than reading a field.
+// These methods are inlined, because a call that passes a `Result` through memory costs more than
+// reading or writing a field.
 impl<T: Wire> Counted for Vec<T> {
     fn count(&self) -> usize {
         self.len()
     }
 
+    #[inline]
     fn items_have_unknown_tags(&self) -> bool {
         self.iter().any(T::has_unknown_tags)
     }
 
+    #[inline]
     fn put_items(&self, out: &mut Vec<u8>, version: i16) -> Result<(), RecordFault> {
-        self.iter().try_for_each(|item| item.put(out, version))
+        for item in self {
+            item.put(out, version)?;
+        }
+        Ok(())
     }
 
     #[inline(always)]
-    fn take_items(count: usize, input: &mut Reader<'_>, version: i16) -> Result<Self, RecordFault> {
+    fn take_items(
+        &mut self,
+        count: usize,
+        input: &mut Reader<'_>,
+        version: i16,
+    ) -> Result<(), RecordFault> {
         if count > input.remaining() / T::BYTES_MIN {
             return Err(RecordFault::CountTooLarge(count as u32));
         }
-        let mut items = Self::with_capacity(count.min(ELEMENTS_AT_ONCE));
-        for _ in 0..count {
-            items.push(T::take(input, version)?);
+
+        let capacity = count.min(ELEMENTS_AT_ONCE);
+        if self.capacity() < capacity {
+            *self = Self::with_capacity(capacity);
         }
-        Ok(items)
+        self.clear();
+        for _ in 0..count {
+            self.push(T::take(input, version)?);
+        }
+        Ok(())
     }
 
     fn json_items(&self, version: i16) -> Value {

@@ -14,6 +14,7 @@ use foldhash::quality::FixedState;
 const FAN_OUT: usize = 16;
 
 /// The hash of a key, which is the same in every process of one build.
+#[inline]
 pub(in crate::image) fn hash_of<K: Hash + ?Sized>(key: &K) -> u64 {
     FixedState::default().hash_one(key)
 }

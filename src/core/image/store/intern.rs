@@ -54,6 +54,7 @@ impl<T> Pool<T> {
     }
 
     /// The value of an id from this pool or from one that this pool was cloned from.
+    #[inline]
     pub(in crate::image) fn value(&self, id: u32) -> &T {
         self.values
             .get(id as usize)
@@ -149,6 +150,7 @@ impl<T> Pool<T> {
     }
 
     /// Marks a value as used, if a sweep is running.
+    #[inline]
     pub(in crate::image) fn mark_live(&mut self, id: u32) {
         let Some(live_marks) = &mut self.live_marks else {
             return;

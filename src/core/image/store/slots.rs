@@ -36,6 +36,7 @@ impl<T> Slots<T> {
         0..self.table.len()
     }
 
+    #[inline]
     pub(in crate::image) fn get(&self, slot: usize) -> Option<&T> {
         self.table.get(slot)?.as_ref()
     }

@@ -163,11 +163,13 @@ impl BatchBuilder {
 /// The size of a record at `index` of its batch with these lengths (`None` is null), its own length
 /// prefix included.
 #[must_use]
+#[inline]
 pub const fn record_bytes(index: u32, key: Option<usize>, value: Option<usize>) -> usize {
     let body = body_bytes(index, key, value);
     varint_bytes(body as i64) + body
 }
 
+#[inline]
 const fn body_bytes(index: u32, key: Option<usize>, value: Option<usize>) -> usize {
     // Attributes, timestamp delta and count of headers take a byte each.
     3 + varint_bytes(index as i64) + field_bytes(key) + field_bytes(value)
@@ -189,6 +191,7 @@ const fn varint_bytes(value: i64) -> usize {
     bits.div_ceil(7) as usize
 }
 
+#[inline]
 fn put_varint(out: &mut Vec<u8>, value: i64) {
     let mut rest = zigzag(value);
     while rest >= 0x80 {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 
 use super::{BatchFault, BatchHeader};
 use crate::types::{Offset, Timestamp};
@@ -24,7 +24,9 @@ pub struct RawRecord {
 #[derive(Clone, Debug)]
 pub struct Records {
     header: BatchHeader,
-    rest: Bytes,
+    body: Bytes,
+    /// The position of the next record in `body`.
+    position: usize,
     /// A fault of the whole batch.
     fault: Option<BatchFault>,
     record_bytes_max: usize,
@@ -36,23 +38,22 @@ impl Iterator for Records {
     type Item = Result<RawRecord, BatchFault>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.done {
-            return None;
-        }
-        if let Some(fault) = self.fault.take() {
-            self.done = true;
-            return Some(Err(fault));
-        }
-        if self.index == self.header.count {
-            self.done = true;
-            let left = self.rest.len();
-            return (left > 0).then_some(Err(BatchFault::LeftOver(left)));
-        }
-        let record = self.take();
-        self.done = record.is_err();
-        self.index += 1;
-        Some(record)
+        let located = self.locate_next().transpose()?;
+        Some(located.map(|located| RawRecord {
+            offset: located.offset,
+            timestamp: located.timestamp,
+            key: located.key.map(|range| self.body.slice(range)),
+            value: located.value.map(|range| self.body.slice(range)),
+        }))
     }
+}
+
+/// A [`RawRecord`] with the positions of its key and value in the body of the batch.
+struct LocatedRecord {
+    offset: Offset,
+    timestamp: Timestamp,
+    key: Option<Range<usize>>,
+    value: Option<Range<usize>>,
 }
 
 impl Records {
@@ -62,13 +63,14 @@ impl Records {
             0 if strict => Err(BatchFault::NoRecords),
             _ => header.codec.decompress(body),
         };
-        let (rest, fault) = match body {
+        let (body, fault) = match body {
             Ok(body) => (body, None),
             Err(fault) => (Bytes::new(), Some(fault)),
         };
         Self {
             header,
-            rest,
+            body,
+            position: 0,
             fault,
             record_bytes_max: if strict { header.size() } else { usize::MAX },
             index: 0,
@@ -76,27 +78,46 @@ impl Records {
         }
     }
 
-    /// Passes the offset and the value of each record to `visit`, until a record is malformed. That
-    /// takes half the time of the iterator, because the values are only borrowed.
+    /// The offset and the value of the next record; a null value is empty. This takes half the time
+    /// of the iterator, because the value is only borrowed.
     #[inline]
-    pub fn visit_values(self, mut visit: impl FnMut(Offset, &[u8])) {
-        let mut batch = Walk {
-            bytes: &self.rest,
-            at: 0,
+    pub(crate) fn next_value(&mut self) -> Result<Option<(Offset, &[u8])>, BatchFault> {
+        let Some(located) = self.locate_next()? else {
+            return Ok(None);
         };
-        for index in self.index..self.header.count {
-            let Some(value) = batch.next_value(index) else {
-                return;
-            };
-            visit(self.header.base_offset.plus(i64::from(index)), value);
+        let value = &self.body[located.value.unwrap_or_default()];
+        Ok(Some((located.offset, value)))
+    }
+
+    /// Passes the offset and the borrowed value of each record to `visit`, until a record is
+    /// malformed.
+    #[inline]
+    pub fn visit_values(mut self, mut visit: impl FnMut(Offset, &[u8])) {
+        while let Ok(Some((offset, value))) = self.next_value() {
+            visit(offset, value);
         }
     }
 
-    fn take(&mut self) -> Result<RawRecord, BatchFault> {
+    #[inline(always)]
+    fn locate_next(&mut self) -> Result<Option<LocatedRecord>, BatchFault> {
+        // Only a valid record resets `done`, so that a fault is the last item.
+        if std::mem::replace(&mut self.done, true) {
+            return Ok(None);
+        }
+        if let Some(fault) = &self.fault {
+            return Err(fault.clone());
+        }
+        if self.index == self.header.count {
+            return match self.body.len() - self.position {
+                0 => Ok(None),
+                left => Err(BatchFault::LeftOver(left)),
+            };
+        }
+
         let bad = BatchFault::BadRecord { index: self.index };
         let mut walk = Walk {
-            bytes: &self.rest,
-            at: 0,
+            bytes: &self.body,
+            at: self.position,
         };
         let length = walk.length().flatten().ok_or_else(|| bad.clone())?;
         if length > walk.left() {
@@ -116,14 +137,17 @@ impl Records {
         } else {
             self.header.base_timestamp.0.checked_add(timestamp_delta)
         };
-        let record = RawRecord {
+        let located = LocatedRecord {
             offset: self.header.base_offset.plus(i64::from(self.index)),
             timestamp: timestamp.map(Timestamp).ok_or(BatchFault::Timestamp)?,
-            key: key.map(|range| self.rest.slice(range)),
-            value: value.map(|range| self.rest.slice(range)),
+            key,
+            value,
         };
-        self.rest.advance(end);
-        Ok(record)
+
+        self.position = end;
+        self.index += 1;
+        self.done = false;
+        Ok(Some(located))
     }
 }
 
@@ -137,25 +161,13 @@ struct Walk<'a> {
     at: usize,
 }
 
-impl<'a> Walk<'a> {
-    /// Reads the record with this index, and returns its value.
-    #[inline]
-    fn next_value(&mut self, index: u32) -> Option<&'a [u8]> {
-        let body = self.nullable()??;
-        let mut record = Walk {
-            bytes: &self.bytes[body],
-            at: 0,
-        };
-        let (_, _, value) = record.record(index)?;
-        Some(&record.bytes[value.unwrap_or_default()])
-    }
-
+impl Walk<'_> {
     const fn left(&self) -> usize {
         self.bytes.len() - self.at
     }
 
     /// Reads the rest as the body of the record with this index; `None` if it is malformed.
-    #[inline]
+    #[inline(always)]
     fn record(&mut self, index: u32) -> Option<Split> {
         let attributes = self.skip(1)?;
         if self.bytes[attributes.start] != 0 {
@@ -192,7 +204,7 @@ impl<'a> Walk<'a> {
         clippy::option_option,
         reason = "null is a value here, malformed is not"
     )]
-    #[inline]
+    #[inline(always)]
     fn nullable(&mut self) -> Option<Option<Range<usize>>> {
         match self.length()? {
             None => Some(None),
@@ -205,7 +217,7 @@ impl<'a> Walk<'a> {
         clippy::option_option,
         reason = "null is a value here, malformed is not"
     )]
-    #[inline]
+    #[inline(always)]
     fn length(&mut self) -> Option<Option<usize>> {
         match self.varint()? {
             -1 => Some(None),
@@ -214,7 +226,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Reads a zig-zag variable-length integer of at most 64 bits.
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self) -> Option<i64> {
         // Most numbers are small.
         if let Some(&byte) = self.bytes.get(self.at)

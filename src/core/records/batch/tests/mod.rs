@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::records::testing::hex;
 use crate::records::{NoOpRecord, Record};
+use crate::types::SplitMix;
 
 /// A no-op batch at offset 12, epoch 1, as a Java controller wrote it.
 const NO_OP: &str = "
@@ -62,6 +63,36 @@ proptest! {
             .map(|record| (record.key.map(Vec::from), record.value.map(Vec::from)))
             .collect();
         prop_assert_eq!(read, fields);
+    }
+
+    #[test]
+    fn decoding_into_old_records_keeps_nothing_of_them(seed: u64) {
+        let mut rng = SplitMix::new(seed);
+        let mut decoded = Vec::new();
+        for _ in 0..8 {
+            // Most records take the place of one of their type, often of another version.
+            let mut builder = BatchBuilder::data(Offset(5), Epoch(3), Timestamp(1));
+            for place in 0..=rng.below(40) as usize {
+                let index = (place + usize::from(rng.below(8) == 0)) % Record::TYPES.len();
+                let version = rng.below(Record::TYPES[index].version_max as u64 + 1) as i16;
+                let record = Record::arbitrary(&mut rng, index, version).at(version);
+                let mut value = record.encode().unwrap();
+                match rng.below(16) {
+                    0 => value.truncate(value.len() / 2),
+                    1 => value.push(0),
+                    _ => {}
+                }
+                builder.push(None, Some(&value));
+            }
+
+            let batch = builder.build();
+            batch.decode_into(&mut decoded).unwrap();
+            let expected = Vec::from_iter(batch.metadata_records().map(|(_, record)| record));
+            prop_assert_eq!(&decoded, &expected);
+        }
+
+        three_records().decode_into(&mut decoded).unwrap();
+        prop_assert!(decoded.is_empty(), "a control batch has no metadata records");
     }
 
     #[test]
