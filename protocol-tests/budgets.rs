@@ -9,26 +9,28 @@ mod quorum;
 
 use allocation_counter::measure;
 use kraftd_core::controller::Request;
+use kraftd_core::records::VersionedRecord;
 
 use self::cluster::{FIRST_BROKER, Sizes};
 use self::quorum::{Quorum, WITH_THE_WAIT};
+
+const SIZES: Sizes = Sizes {
+    topics: 200,
+    acls: 200,
+    users: 20,
+    quotas: 20,
+    brokers: 30,
+    partitions: 3,
+    configs: 0,
+    reassignments: 1,
+};
 
 fn quorum() -> Quorum {
     quorum_with(&[])
 }
 
 fn quorum_with(keys: &[(&str, &str)]) -> Quorum {
-    let sizes = Sizes {
-        topics: 200,
-        acls: 200,
-        users: 20,
-        quotas: 20,
-        brokers: 30,
-        partitions: 3,
-        configs: 0,
-        reassignments: 1,
-    };
-    Quorum::start(&cluster::image(sizes), keys)
+    Quorum::start(&cluster::image(SIZES), keys)
 }
 
 /// The counts include the few of the test, and for a topic those of all three voters.
@@ -79,4 +81,21 @@ fn failover_saves_few_states() {
     quorum.other_syncs = 0;
     quorum.fail_over();
     assert_eq!(quorum.other_syncs, 6);
+}
+
+#[test]
+fn snapshot_allocates_nothing_for_a_partition() {
+    let allocations_with = |partitions| {
+        let image = cluster::image(Sizes {
+            partitions,
+            ..SIZES
+        });
+        let mut bytes = Vec::with_capacity(1 << 16);
+        let mut encode = |record: &VersionedRecord| {
+            bytes.clear();
+            record.encode_into(&mut bytes).unwrap();
+        };
+        measure(|| drop(image.emit_borrowed(&mut encode))).count_total
+    };
+    assert_eq!(allocations_with(30), allocations_with(3));
 }

@@ -76,7 +76,7 @@ pub(crate) const ROWS: &[Row] = &[
     }),
     row("snapshot", |scene| {
         let mut records = 0;
-        count(|| scene.image.emit(&mut |_| records += 1));
+        count(|| scene.image.emit_borrowed(&mut |_| records += 1));
         assert!(records > scene.image.partition_count());
     })
     .grows(

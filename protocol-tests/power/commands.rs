@@ -35,8 +35,8 @@ pub(super) struct Commands<'a> {
 struct Records(u64);
 
 impl Content for Records {
-    fn records(&self, sink: &mut dyn FnMut(VersionedRecord)) {
-        (0..self.0).for_each(|_| sink(Record::from(NoOpRecord::default()).at(0)));
+    fn records(&self, sink: &mut dyn FnMut(&VersionedRecord)) {
+        (0..self.0).for_each(|_| sink(&Record::from(NoOpRecord::default()).at(0)));
     }
 }
 
@@ -70,7 +70,7 @@ pub(super) fn snapshot_file(id: OffsetAndEpoch, time: Timestamp, records: u64) -
     let (leader, dir) = (Memory::new(), Path::new("/"));
     let _mounted = leader.mount();
     let mut writer = SnapshotWriter::create(dir, id, time, time, &[]).unwrap();
-    Records(records).records(&mut |record| writer.push(&record).unwrap());
+    Records(records).records(&mut |record| writer.push(record).unwrap());
     writer.finish().unwrap();
     leader.content(&snapshot::path(dir, id)).unwrap().into()
 }

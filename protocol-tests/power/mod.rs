@@ -14,6 +14,7 @@ mod download;
 mod examiner;
 mod faults;
 mod held;
+mod large_snapshot;
 mod laws;
 mod life;
 mod memory;

@@ -184,7 +184,7 @@ pub struct SnapshotOrder {
 /// An immutable state, as records.
 pub trait Content: std::fmt::Debug + Send + Sync {
     /// Passes every record to `sink`, in order.
-    fn records(&self, sink: &mut dyn FnMut(VersionedRecord));
+    fn records(&self, sink: &mut dyn FnMut(&VersionedRecord));
 }
 
 /// The result of [`Command::ReadSnapshot`].

@@ -26,11 +26,14 @@ pub type OmittedParts = BTreeSet<&'static str>;
 
 /// Creates the records for one metadata.version.
 struct Emitter<'a> {
-    sink: &'a mut dyn FnMut(VersionedRecord),
+    sink: &'a mut dyn FnMut(&VersionedRecord),
     version: MetadataVersion,
     /// Whether eligible leader replicas are written.
     writes_elr: bool,
     omitted_parts: OmittedParts,
+    /// The one `PartitionRecord` that is overwritten for each partition, so that its lists are
+    /// allocated only once.
+    partition_record: VersionedRecord,
 }
 
 /// Passes the `PartitionRecord`s of up to `count` partitions, starting at `from`, to `sink`.
@@ -41,12 +44,10 @@ pub(super) fn emit_partition_records(
     count: usize,
     sink: &mut dyn FnMut(VersionedRecord),
 ) -> Option<ScanPosition> {
-    let mut emitter = Emitter::new(image, sink);
-    let version = emitter.version.partition_record_version();
+    let mut pass_copy = |record: &VersionedRecord| sink(record.clone());
+    let mut emitter = Emitter::new(image, &mut pass_copy);
     let emit_partition = |partition: FoundPartition<'_>| {
-        let record =
-            emitter.partition_record(partition.topic.id(), partition.index, partition.state);
-        emitter.emit_record(record, version);
+        emitter.emit_partition(partition.topic.id(), partition.index, partition.state);
         true
     };
     image.walk(from, count, |_| true, emit_partition)
@@ -58,6 +59,11 @@ impl Image {
     /// image's metadata.version determines the record versions; an image without one uses the
     /// lowest metadata.version.
     pub fn emit(&self, sink: &mut dyn FnMut(VersionedRecord)) -> OmittedParts {
+        self.emit_borrowed(&mut |record| sink(record.clone()))
+    }
+
+    /// Like [`Self::emit`], but only lends each record. This allocates nothing for a partition.
+    pub fn emit_borrowed(&self, sink: &mut dyn FnMut(&VersionedRecord)) -> OmittedParts {
         let image = self.without_open_transaction();
         let mut emitter = Emitter::new(image, sink);
         emitter.emit_features(image);
@@ -74,7 +80,7 @@ impl Image {
 }
 
 impl<'a> Emitter<'a> {
-    fn new(image: &Image, sink: &'a mut dyn FnMut(VersionedRecord)) -> Self {
+    fn new(image: &Image, sink: &'a mut dyn FnMut(&VersionedRecord)) -> Self {
         let version = image.features.metadata_version();
         let version = version.unwrap_or(MetadataVersion::MINIMUM);
         Self {
@@ -82,11 +88,13 @@ impl<'a> Emitter<'a> {
             version,
             writes_elr: version.is_elr_supported() && image.features.level(ELR_VERSION) >= 1,
             omitted_parts: OmittedParts::new(),
+            partition_record: Record::from(PartitionRecord::default())
+                .at(version.partition_record_version()),
         }
     }
 
     fn emit_record(&mut self, record: impl Into<Record>, version: i16) {
-        (self.sink)(record.into().at(version));
+        (self.sink)(&record.into().at(version));
     }
 
     /// Returns whether to write an optional part of the image. If the part is set but the
@@ -175,7 +183,6 @@ impl<'a> Emitter<'a> {
     }
 
     fn emit_topics(&mut self, image: &Image) {
-        let version = self.version.partition_record_version();
         for topic in image.topics() {
             let record = TopicRecord {
                 name: topic.name().to_owned(),
@@ -184,38 +191,34 @@ impl<'a> Emitter<'a> {
             };
             self.emit_record(record, 0);
             for (id, partition) in topic.partitions() {
-                let record = self.partition_record(topic.id(), id, partition);
-                self.emit_record(record, version);
+                self.emit_partition(topic.id(), id, partition);
             }
         }
     }
 
-    fn partition_record(
-        &mut self,
-        topic_id: Uuid,
-        id: PartitionId,
-        partition: Partition<'_>,
-    ) -> PartitionRecord {
-        let mut record = PartitionRecord {
-            partition_id: id.0,
-            topic_id,
-            replicas: partition.replicas().to_vec(),
-            isr: partition.isr().to_vec(),
-            removing_replicas: partition.removing().to_vec(),
-            adding_replicas: partition.adding().to_vec(),
-            leader: partition.leader(),
-            leader_recovery_state: i8::from(partition.recovering()),
-            leader_epoch: partition.leader_epoch(),
-            partition_epoch: partition.partition_epoch(),
-            ..PartitionRecord::default()
+    fn emit_partition(&mut self, topic_id: Uuid, id: PartitionId, partition: Partition<'_>) {
+        let Record::Partition(record) = &mut self.partition_record.record else {
+            unreachable!("`new` creates a PartitionRecord");
         };
+
+        record.partition_id = id.0;
+        record.topic_id = topic_id;
+        overwrite(&mut record.replicas, partition.replicas());
+        overwrite(&mut record.isr, partition.isr());
+        overwrite(&mut record.removing_replicas, partition.removing());
+        overwrite(&mut record.adding_replicas, partition.adding());
+        record.leader = partition.leader();
+        record.leader_recovery_state = i8::from(partition.recovering());
+        record.leader_epoch = partition.leader_epoch();
+        record.partition_epoch = partition.partition_epoch();
 
         // If the metadata.version has no directories, a reader assumes `DIR_MIGRATING` for every
         // replica. So only other directory ids are reported as omitted.
-        let directories = partition.directories();
+        let mut directories = partition.directory_ids();
         if self.version.directory_assignment() {
-            record.directories = directories.to_vec();
-        } else if directories.iter().any(|id| *id != ids::DIR_MIGRATING) {
+            record.directories.clear();
+            record.directories.extend(directories);
+        } else if directories.any(|id| id != ids::DIR_MIGRATING) {
             self.omitted_parts.insert("the directories of replicas");
         }
         if self.writes_elr {
@@ -225,7 +228,8 @@ impl<'a> Emitter<'a> {
             self.omitted_parts
                 .insert("the eligible leader replicas of partitions");
         }
-        record
+
+        (self.sink)(&self.partition_record);
     }
 
     fn emit_configs(&mut self, image: &Image) {
@@ -317,6 +321,16 @@ fn supported_features(ranges: &BTreeMap<String, FeatureRange>) -> Vec<SupportedF
         ..SupportedFeature::default()
     });
     features.collect()
+}
+
+/// Replaces the content of `list`, and keeps its memory.
+#[inline]
+fn overwrite(list: &mut Vec<i32>, brokers: &[i32]) {
+    list.clear();
+    // For so few items, a loop is faster than a call of `memcpy`.
+    for broker in brokers {
+        list.push(*broker);
+    }
 }
 
 fn to_vec_unless_empty(list: &[i32]) -> Option<Vec<i32>> {

@@ -160,13 +160,18 @@ impl<'a> Partition<'a> {
     /// record without directories, each replica has `DIR_MIGRATING`.
     #[must_use]
     pub fn directories(self) -> Directories {
+        self.directory_ids().collect()
+    }
+
+    /// [`Self::directories`] as an iterator.
+    #[inline]
+    pub(super) fn directory_ids(self) -> impl Iterator<Item = Uuid> {
         let known_directories = &self.pools.known_directories;
         let replicas = self.replicas().iter();
         let brokers_with_directories =
             replicas.zip(self.pools.directories.value(self.rare_fields().directories));
         brokers_with_directories
             .map(|(broker, directory_ref)| known_directories.id(*broker, *directory_ref))
-            .collect()
     }
 
     /// Replicas that a reassignment adds; [`Self::replicas`] contains them.

@@ -56,7 +56,8 @@
 //! | job or rule | file | function |
 //! |---|---|---|
 //! | a local snapshot is written | `snapshot/mod.rs` | `write` |
-//! | its writer pauses, and can be cancelled | `snapshot/mod.rs` | `throttle` |
+//! | it is fsynced in portions | `snapshot/portions.rs` | `begin_if_due` |
+//! | its writer can be cancelled | `snapshot/cancellation.rs` | `is_cancelled` |
 //! | it is fsynced before it is renamed | `snapshot/temporary.rs` | `finish` |
 //! | it leaves disk space for the log | `snapshot/space.rs` | `check` |
 //! | fetched parts must follow each other | `snapshot/receive.rs` | `write` |

@@ -216,6 +216,28 @@ fn assert_survives_a_snapshot(image: &Image) {
     assert_eq!(emitted(&copy).0, records);
 }
 
+/// A new record for a partition of an image with the newest metadata.version.
+fn new_partition_record(topic_id: Uuid, id: i32, partition: Partition<'_>) -> VersionedRecord {
+    let unless_empty = |list: &[i32]| (!list.is_empty()).then(|| list.to_vec());
+    let record = PartitionRecord {
+        partition_id: id,
+        topic_id,
+        replicas: partition.replicas().to_vec(),
+        isr: partition.isr().to_vec(),
+        removing_replicas: partition.removing().to_vec(),
+        adding_replicas: partition.adding().to_vec(),
+        leader: partition.leader(),
+        leader_recovery_state: partition.recovering().into(),
+        leader_epoch: partition.leader_epoch(),
+        partition_epoch: partition.partition_epoch(),
+        directories: partition.directories().to_vec(),
+        eligible_leader_replicas: unless_empty(partition.elr()),
+        last_known_elr: unless_empty(partition.last_known_elr()),
+        unknown_tags: Default::default(),
+    };
+    Record::from(record).at(2)
+}
+
 proptest! {
     #![proptest_config(crate::tests::seeded_config())]
 
@@ -237,6 +259,30 @@ proptest! {
             fork.check().expect("a valid fork");
             prop_assert_eq!(emitted(&fork).0, records);
         }
+    }
+
+    #[test]
+    fn reused_partition_record_has_the_bytes_of_a_new_one(seed: u64) {
+        let mut rng = SplitMix::new(seed);
+        let mut image = newest();
+        for offset in 0..250 {
+            let record = valid_record(&image, &mut rng);
+            image.replay(&record, Offset(offset)).expect("a valid record");
+        }
+
+        let mut expected = Vec::new();
+        for topic in image.without_open_transaction().topics() {
+            for (id, partition) in topic.partitions() {
+                expected.push(new_partition_record(topic.id(), id.0, partition).encode());
+            }
+        }
+        let mut written = Vec::new();
+        image.emit_borrowed(&mut |record| {
+            if matches!(record.record, Record::Partition(_)) {
+                written.push(record.encode());
+            }
+        });
+        prop_assert_eq!(written, expected);
     }
 
     #[test]

@@ -39,8 +39,8 @@ pub const UNKNOWN_FIELDS_ADVICE: &str = "Upgrade kraftd, or return to the contro
 struct ImageContent(Image);
 
 impl Content for ImageContent {
-    fn records(&self, sink: &mut dyn FnMut(VersionedRecord)) {
-        for loss in self.0.emit(sink) {
+    fn records(&self, sink: &mut dyn FnMut(&VersionedRecord)) {
+        for loss in self.0.emit_borrowed(sink) {
             tracing::warn!("A snapshot at this metadata.version cannot contain {loss}");
         }
         if self.0.has_omitted_fields() {

@@ -6,7 +6,8 @@
 //! footer is not a snapshot.
 
 pub mod bootstrap;
-pub(super) mod pace;
+pub(super) mod cancellation;
+mod portions;
 pub(crate) mod receive;
 mod space;
 mod temporary;
@@ -26,7 +27,8 @@ use kraftd_core::records::control::{self as wire, SnapshotFooter, SnapshotHeader
 use kraftd_core::records::{RecordFault, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch, Timestamp};
 
-use self::pace::Pace;
+use self::cancellation::Cancellation;
+use self::portions::PortionFsyncs;
 use self::temporary::TemporaryFile;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::fs::{File, atomic};
@@ -205,15 +207,19 @@ pub(crate) enum WriteOutcome {
     Failed(StorageFault),
 }
 
-/// Writes a whole snapshot durably, slowed down by `pace`.
+/// Writes a whole snapshot durably, unless it is cancelled.
 ///
 /// # Errors
 /// When the directory cannot be fsynced. The file may then not survive a power cut.
-pub(crate) fn write(dir: &Path, request: &SnapshotOrder, pace: Pace) -> Result<WriteOutcome> {
-    if pace.is_cancelled() {
+pub(crate) fn write(
+    dir: &Path,
+    request: &SnapshotOrder,
+    cancellation: &Cancellation,
+) -> Result<WriteOutcome> {
+    if cancellation.is_cancelled() {
         return Ok(WriteOutcome::Cancelled);
     }
-    match write_unsynced(dir, request, pace) {
+    match write_unsynced(dir, request, cancellation) {
         Ok(Some(bytes)) => atomic::sync_dir(dir).map(|()| WriteOutcome::Written(bytes)),
         Ok(None) => Ok(WriteOutcome::Cancelled),
         Err(fault) => Ok(WriteOutcome::Failed(fault)),
@@ -222,7 +228,11 @@ pub(crate) fn write(dir: &Path, request: &SnapshotOrder, pace: Pace) -> Result<W
 
 /// Writes and renames the file, but does not fsync the directory. Returns the file's size, or
 /// `None` if the write was cancelled. An error leaves no file.
-fn write_unsynced(dir: &Path, request: &SnapshotOrder, mut pace: Pace) -> Result<Option<u64>> {
+fn write_unsynced(
+    dir: &Path,
+    request: &SnapshotOrder,
+    cancellation: &Cancellation,
+) -> Result<Option<u64>> {
     let SnapshotOrder {
         id,
         last_timestamp,
@@ -232,19 +242,19 @@ fn write_unsynced(dir: &Path, request: &SnapshotOrder, mut pace: Pace) -> Result
         bytes_expected,
     } = request;
     let mut writer = SnapshotWriter::create(dir, *id, *last_timestamp, *timestamp, control)?;
+    let mut fsyncs = PortionFsyncs::default();
 
     // The callback cannot stop the iteration, so it skips all records after an error or a
     // cancellation.
-    let mut should_continue = writer.check_space(*bytes_expected).map(|()| true);
+    let mut write_result = writer.check_space(*bytes_expected);
     content.records(&mut |record| {
-        if matches!(should_continue, Ok(true)) {
-            let push_result = writer.push(&record);
-            should_continue =
-                push_result.and_then(|()| writer.throttle(*bytes_expected, &mut pace));
+        if write_result.is_ok() && !cancellation.is_cancelled() {
+            write_result = writer.push_in_portions(record, *bytes_expected, &mut fsyncs);
         }
     });
+    write_result.and(fsyncs.wait())?;
 
-    if !should_continue? || pace.is_cancelled() {
+    if cancellation.is_cancelled() {
         return Ok(None);
     }
     writer.finish_unsynced().map(Some)
@@ -284,7 +294,7 @@ impl SnapshotWriter {
             id,
             temporary_file: temporary,
             timestamp,
-            file_writer: BufWriter::with_capacity(1 << 17, file),
+            file_writer: BufWriter::new(file),
             batch: BatchBuilder::control(Offset::ZERO, id.epoch, timestamp),
             record_buffer: Vec::new(),
             bytes: 0,
@@ -343,22 +353,20 @@ impl SnapshotWriter {
         )
     }
 
-    /// If the current batch is full, writes it, checks the free disk space, and sleeps briefly if
-    /// `pace` asks for that. Returns false if the snapshot was cancelled.
-    fn throttle(&mut self, bytes_expected: u64, pace: &mut Pace) -> Result<bool> {
-        if self.batch.count() < BATCH_RECORDS_MAX {
-            return Ok(true);
+    /// Like [`Self::push`], for a disk that the log is using too: checks the free space after each
+    /// batch, and fsyncs the file in portions.
+    fn push_in_portions(
+        &mut self,
+        record: &VersionedRecord,
+        bytes_expected: u64,
+        fsyncs: &mut PortionFsyncs,
+    ) -> Result<()> {
+        self.push(record)?;
+        if self.batch.count() >= BATCH_RECORDS_MAX {
+            self.end_batch()?;
+            self.check_space(bytes_expected)?;
         }
-        self.end_batch()?;
-        self.check_space(bytes_expected)?;
-
-        if pace.is_pause_due(self.bytes) {
-            self.file_writer
-                .flush()
-                .context("write", self.temporary_file.path())?;
-            return Ok(!pace.pause(self.file_writer.get_ref(), self.bytes));
-        }
-        Ok(!pace.is_cancelled())
+        fsyncs.begin_if_due(self.temporary_file.path(), self.bytes)
     }
 
     /// Writes the footer, makes the file durable and read-only, and renames it durably. Returns the

@@ -31,13 +31,18 @@ impl TemporaryFile {
     /// Fsyncs the open temporary `file`, makes it read-only, and renames it to `final_path`. The
     /// caller must fsync the directory. An error leaves no file.
     pub(super) fn finish(mut self, file: &File, final_path: &Path) -> Result<()> {
-        file.sync_all().context("sync", self.path())?;
+        make_durable(file, self.path())?;
         file.make_read_only()
             .context("make read-only", self.path())?;
         fs::rename(self.path(), final_path).context("rename", self.path())?;
         self.is_finished = true;
         Ok(())
     }
+}
+
+/// Fsyncs what was written to an unfinished snapshot so far.
+pub(super) fn make_durable(file: &File, path: &Path) -> Result<()> {
+    file.sync_all().context("sync", path)
 }
 
 impl Drop for TemporaryFile {

@@ -8,7 +8,7 @@ use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
 
 use crate::storage::fault::Result;
 use crate::storage::log::segment::LogReader;
-use crate::storage::snapshot::pace::Pace;
+use crate::storage::snapshot::cancellation::Cancellation;
 use crate::storage::snapshot::receive::IncomingSnapshot;
 use crate::storage::snapshot::{self, SnapshotFile, WriteOutcome};
 
@@ -48,7 +48,7 @@ pub(super) enum Work {
     WriteSnapshot {
         dir: PathBuf,
         order: SnapshotOrder,
-        pace: Pace,
+        cancellation: Cancellation,
         /// The free space on the disk before the snapshot is written.
         free_bytes: Option<u64>,
     },
@@ -150,9 +150,9 @@ impl Job {
             Work::WriteSnapshot {
                 dir,
                 order,
-                pace,
+                cancellation,
                 free_bytes,
-            } => match snapshot::write(&dir, &order, pace)? {
+            } => match snapshot::write(&dir, &order, &cancellation)? {
                 WriteOutcome::Written(bytes) => Completion::SnapshotWritten {
                     stored: StoredSnapshot {
                         id: order.id,

@@ -35,7 +35,7 @@ use super::fs::{self, atomic};
 use super::log::clean::RenamedFiles;
 use super::log::{Log, SegmentLimits};
 use super::recovery::{OpenOptions, RecoveryPlan};
-use super::snapshot::pace::{CancelOnDrop, pace};
+use super::snapshot::cancellation::{CancelOnDrop, cancellation};
 use super::snapshot::receive::{IncomingSnapshot, PartOutcome};
 
 /// Queued appends share one fsync until they reach this size.
@@ -202,14 +202,14 @@ impl Store {
                     .for_each(on_job);
             }
             Command::WriteSnapshot(order) => {
-                let (cancel_handle, pace) = pace();
+                let (cancel_handle, cancellation) = cancellation();
                 // This drops the previous handle, which cancels that snapshot if it is still being
                 // written.
                 self.snapshot_write = Some(cancel_handle);
                 on_job(Job(Work::WriteSnapshot {
                     dir: self.dir.clone(),
                     order,
-                    pace,
+                    cancellation,
                     free_bytes: self.log.free_bytes(),
                 }));
             }

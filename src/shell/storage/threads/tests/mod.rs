@@ -97,14 +97,14 @@ enum State {
 }
 
 impl kraftd_core::disk::Content for State {
-    fn records(&self, sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {
+    fn records(&self, sink: &mut dyn FnMut(&kraftd_core::records::VersionedRecord)) {
         let Self::Waits(end, began) = self else {
             panic!("a bug of the state machine");
         };
         began.send(()).unwrap();
         end.lock().unwrap().recv().unwrap();
         let record = kraftd_core::records::NoOpRecord::default().into();
-        sink(kraftd_core::records::VersionedRecord { version: 0, record });
+        sink(&kraftd_core::records::VersionedRecord { version: 0, record });
     }
 }
 
@@ -126,7 +126,7 @@ fn written(running: &Running, offset: i64) {
     #[derive(Debug)]
     struct Nothing;
     impl kraftd_core::disk::Content for Nothing {
-        fn records(&self, _sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {}
+        fn records(&self, _sink: &mut dyn FnMut(&kraftd_core::records::VersionedRecord)) {}
     }
     let id = OffsetAndEpoch {
         offset: Offset(offset),

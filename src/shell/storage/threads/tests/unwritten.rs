@@ -9,7 +9,7 @@ use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 use super::*;
 use crate::storage::fault::FaultKind;
-use crate::storage::snapshot::pace::pace;
+use crate::storage::snapshot::cancellation::cancellation;
 use crate::storage::snapshot::{WriteOutcome, path};
 
 const ID: OffsetAndEpoch = OffsetAndEpoch {
@@ -32,7 +32,7 @@ fn order(content: impl Content + 'static) -> SnapshotOrder {
 struct Nothing;
 
 impl Content for Nothing {
-    fn records(&self, _sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {}
+    fn records(&self, _sink: &mut dyn FnMut(&kraftd_core::records::VersionedRecord)) {}
 }
 
 /// Makes the directory unreadable while a snapshot is written, so that it cannot be synced.
@@ -40,7 +40,7 @@ impl Content for Nothing {
 struct Closes(PathBuf);
 
 impl Content for Closes {
-    fn records(&self, _sink: &mut dyn FnMut(kraftd_core::records::VersionedRecord)) {
+    fn records(&self, _sink: &mut dyn FnMut(&kraftd_core::records::VersionedRecord)) {
         // Root can open everything. Only this thread drops its capabilities, and it ends soon.
         let mut own = capabilities(None).unwrap();
         own.effective = CapabilitySet::empty();
@@ -73,10 +73,10 @@ fn failed_sync_of_snapshot_name_ends_the_disk() {
 #[test]
 fn snapshot_must_leave_space_for_log() {
     let dir = tempfile::tempdir().unwrap();
-    let (_cancel, pace) = pace();
+    let (_cancel, cancellation) = cancellation();
     let mut order = order(Nothing);
     order.bytes_expected = 1 << 60;
-    match snapshot::write(dir.path(), &order, pace).unwrap() {
+    match snapshot::write(dir.path(), &order, &cancellation).unwrap() {
         WriteOutcome::Failed(fault) => assert_eq!(fault.kind, FaultKind::NoSpace, "{fault}"),
         other => panic!("{other:?}"),
     }
