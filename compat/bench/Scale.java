@@ -1,8 +1,13 @@
 package kraftd.bench;
 
+import static java.nio.file.StandardOpenOption.CREATE_NEW;
+import static java.nio.file.StandardOpenOption.WRITE;
+
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -19,16 +24,17 @@ import java.util.stream.Stream;
  * <p>Each run starts a controller, writes the first record, sends heartbeats of 30 brokers,
  * triggers a snapshot (a large topic exceeds {@code
  * metadata.log.max.record.bytes.between.snapshots}) and fences a broker. A figure is the median of
- * the runs.
+ * the runs. The start is kraftd's first on that directory, so it includes the search for unknown
+ * tagged fields, which decodes the checkpoint once more.
  *
  * <p>Expected at a million partitions (134 MB): decoding the checkpoint alone is the row {@code
  * bare}; the image adds two lookups of lists and one row for each partition, some memory accesses
  * or 0.3 us, and the checksums once more at recovery: bare + 0.4 s in all. Memory after it: 64
  * bytes a partition and 10 MB for everything else; at the peak 2 MB of file windows more. A
- * snapshot: the records of the image and their encoding, 0.4 us each, checksums and the copies to
- * the page cache, 0.2 s: 0.6 s. A heartbeat never waits for any of that, but the second core is
- * busy. Fencing scans a million rows (10 ms) and writes 100,000 changes of about 40 bytes, 1 us
- * each.
+ * snapshot: its floor is to write and fsync as many bytes at once, the row {@code snapshot.floor}.
+ * Encoding takes 0.4 us for each partition, while the disk works. A heartbeat waits for at most
+ * a megabyte of the snapshot, if the log is fsynced meanwhile. Fencing scans a million rows (10 ms)
+ * and writes 100,000 changes of about 40 bytes, 1 us each.
  */
 final class Scale {
     private static final String[] SIZES =
@@ -85,6 +91,7 @@ final class Scale {
                         one(template, kind, size, found);
                         if (kind == Servers.Kind.KRAFTD) {
                             bare(paths, template, found);
+                            snapshotFloor(template, found);
                         }
                         System.err.println("    " + found.runs);
                     }
@@ -182,6 +189,23 @@ final class Scale {
         process.waitFor();
     }
 
+    /** Measures writing the bytes of the checkpoint from memory to its disk, with one fsync. */
+    private static void snapshotFloor(Servers servers, Figures figures) throws IOException {
+        Path copy = servers.metadata().resolveSibling("floor");
+        try (FileChannel in = FileChannel.open(newest(servers.metadata()));
+                FileChannel out = FileChannel.open(copy, CREATE_NEW, WRITE)) {
+            ByteBuffer bytes = in.map(FileChannel.MapMode.READ_ONLY, 0, in.size()).load();
+            long from = System.nanoTime();
+            while (bytes.hasRemaining()) {
+                out.write(bytes);
+            }
+            out.force(true);
+            figures.add("snapshot.floor", (System.nanoTime() - from) / 1e6);
+        } finally {
+            Files.deleteIfExists(copy);
+        }
+    }
+
     private static void table(List<Row> rows, int size, double bytes, Figures kraftd,
             Figures java) {
         double millions = size / 1e6;
@@ -192,8 +216,9 @@ final class Scale {
             {"wall", "ms", "cpu + fsyncs"},
             {"peak", "MB", number(12 + 66 * millions)},
             {"after", "MB", number(10 + 64 * millions)},
-            {"snapshot.cpu", "ms", number(600 * millions)},
-            {"snapshot.wall", "ms", "cpu + fsync"},
+            {"snapshot.floor", "ms", ""},
+            {"snapshot.cpu", "ms", number(500 * millions)},
+            {"snapshot.wall", "ms", "cpu or floor"},
             {"idle.p99", "ms", ""},
             {"busy.p99", "ms", "2 x idle"},
             {"busy/idle", "times", "2"},
@@ -208,6 +233,10 @@ final class Scale {
             rows.add(new Row(of + measure, (String) line[1], (String) line[2],
                 kraftd.median(measure), java.median(measure)));
         }
+        rows.add(new Row(of + "wall / bare", "times", "3",
+            kraftd.median("wall") / kraftd.median("bare"), Double.NaN));
+        rows.add(new Row(of + "snapshot.wall / floor", "times", "2",
+            kraftd.median("snapshot.wall") / kraftd.median("snapshot.floor"), Double.NaN));
         // With linear growth, this figure is equal for all sizes.
         rows.add(new Row(of + "cpu / partition", "us", "0.7", kraftd.median("cpu") / size * 1e3,
             java.median("cpu") / size * 1e3));

@@ -17,6 +17,9 @@ final class Targets {
         Map.entry("roll.1M.3 voters.leader.changes", "< 1"),
         Map.entry("scale.1M.peak", "< 250"),
         Map.entry("scale.1M.after", "< 120"),
+        Map.entry("scale.1M.snapshot.wall", "< Java / 2"),
+        // A time, as an exception: Java's figure is too large to be a useful limit.
+        Map.entry("scale.1M.busy.p99", "< 5"),
         Map.entry("watch.memory", "< 30"),
         Map.entry("logins.2000.memory", "< Java / 1"),
         Map.entry("answers.audit.blocked.dropped", "> 0"),
