@@ -252,7 +252,8 @@ fn write_unsynced(
             write_result = writer.push_in_portions(record, *bytes_expected, &mut fsyncs);
         }
     });
-    write_result.and(fsyncs.wait())?;
+    fsyncs.wait()?;
+    write_result?;
 
     if cancellation.is_cancelled() {
         return Ok(None);
