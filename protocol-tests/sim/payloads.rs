@@ -32,7 +32,7 @@ pub(crate) fn hash_effect(effect: &Effect, hash: &mut impl Hasher) {
             Answer::Controller(Ok(Reply::BrokerHeartbeat(reply))) => {
                 (reply.error_code, reply.is_fenced, reply.should_shut_down).hash(hash);
             }
-            Answer::Controller(_) => {}
+            Answer::Controller(_) | Answer::Download(_) => {}
         },
         Effect::Probe(probe) => (probe.broker, probe.port).hash(hash),
         Effect::Query(query) => (query.broker, query.partitions.len()).hash(hash),
