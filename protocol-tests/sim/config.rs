@@ -337,6 +337,14 @@ impl Config {
         if edge == Edge::LateElr {
             self.cluster.has_elr = false;
         }
+        if edge == Edge::Backlogs {
+            // Other voters would replace a leader that stalls.
+            (self.voters, self.observers, self.listed) = (1, 0, 1);
+            self.setups.truncate(1);
+            self.unknown_name = false;
+            // Only a deferred election may leave work for a further step.
+            self.cluster.slice = 2_000;
+        }
         if edge == Edge::UntestedAddresses {
             self.kraft_version = 1;
         }

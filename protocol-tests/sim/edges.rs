@@ -8,7 +8,7 @@ pub(crate) const REPLAYABLE_MS: u64 = 8_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Edge {
-    // The first fifteen are not in `ALL`, so that the other scripts keep their numbers.
+    // Those up to `Backlogs` are not in `ALL`, so that the other scripts keep their numbers.
     SecondProcess,
     LargeDeletion,
     OptOut,
@@ -26,6 +26,7 @@ pub(crate) enum Edge {
     UntestedAddresses,
     HeldBrokers,
     LateElr,
+    Backlogs,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -175,6 +176,7 @@ impl Edge {
             Self::UntestedAddresses => "a leader announces an address that works",
             Self::HeldBrokers => "a held broker is skipped, delays nobody and loses no message",
             Self::LateElr => "enabling ELR strands no partition that is offline",
+            Self::Backlogs => "a backlog pauses only the wait for a running broker",
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -222,6 +224,7 @@ impl Edge {
                 | Self::StopOfEverything
                 | Self::HeldBrokers
                 | Self::LateElr
+                | Self::Backlogs
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

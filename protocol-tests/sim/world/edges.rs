@@ -40,6 +40,7 @@ impl World {
             Edge::UntestedAddresses => self.advertise_untested_addresses(),
             Edge::HeldBrokers => self.hold_brokers(),
             Edge::LateElr => self.enable_elr_while_offline(),
+            Edge::Backlogs => self.wait_during_backlogs(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

@@ -6,6 +6,7 @@ mod advice;
 mod advised;
 mod ailments;
 mod avoiders;
+mod backlogs;
 mod brokers;
 mod calls;
 mod claims;
@@ -185,7 +186,8 @@ impl World {
             | Edge::LoadingBrokers
             | Edge::PastRuns
             | Edge::WholePowerCut
-            | Edge::HeldBrokers,
+            | Edge::HeldBrokers
+            | Edge::Backlogs,
         )) = script
         {
             config.cluster.has_elr = seed % 2 == 1;

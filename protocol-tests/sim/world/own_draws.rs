@@ -108,7 +108,8 @@ impl Queries {
                     | Edge::PastRuns
                     | Edge::WholePowerCut
                     | Edge::HeldBrokers
-                    | Edge::LateElr,
+                    | Edge::LateElr
+                    | Edge::Backlogs,
                 )) => 500,
                 Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
@@ -119,7 +120,11 @@ impl Queries {
                     Edge::Comparison(_) | Edge::Interrupted(Interrupted::Comparison),
                 )) => true,
                 Kind::Script(Scenario::Edge(
-                    Edge::LoadingBrokers | Edge::PastRuns | Edge::OptOut | Edge::WholePowerCut,
+                    Edge::LoadingBrokers
+                    | Edge::PastRuns
+                    | Edge::OptOut
+                    | Edge::WholePowerCut
+                    | Edge::Backlogs,
                 )) => false,
                 _ => seed.is_multiple_of(5),
             },
