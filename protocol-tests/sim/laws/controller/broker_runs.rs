@@ -8,7 +8,7 @@ use kraftd_core::image::Image;
 use super::model;
 
 /// The minute of a cold broker, in multiples of the usual wait.
-const COLD_WAITS: u64 = 12;
+pub(super) const COLD_WAITS: u64 = 12;
 /// A broker that runs and fails for so long is unreachable.
 pub(super) const UNREACHABLE_MS: u64 = 20_000;
 
@@ -28,6 +28,10 @@ pub(super) struct Runs {
 impl Runs {
     fn starts(&self, id: i32) -> &[u64] {
         self.starts.get(&id).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn unfenced_at(&self, id: i32) -> Option<u64> {
+        self.starts(id).last().copied()
     }
 
     pub(super) fn unfenced(&mut self, id: i32, now: u64) {
@@ -70,7 +74,7 @@ impl Runs {
 
     /// A heartbeat of an active broker, while the controller sends queries.
     pub(super) fn beats(&mut self, id: i32, epoch: i64, now: u64) {
-        let start = self.starts(id).last().copied().unwrap_or(0);
+        let start = self.unfenced_at(id).unwrap_or(0);
         let is_long = |failure: &u64| now >= start.max(*failure) + UNREACHABLE_MS;
         if self.failures.get(&(id, epoch)).is_some_and(is_long)
             && !self.answers.contains(&(id, epoch))

@@ -13,6 +13,7 @@ use kraftd_core::controller::{Reply, Request, Settings};
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::types::Ticket;
 
+use super::backlogs::Backlogs;
 use super::broker_runs::Runs;
 use super::model::{self, Found, Key, NO_LEADER};
 use crate::shared::true_log::TrueLog;
@@ -74,6 +75,8 @@ pub(super) struct Wait {
     pub batches_seen: Option<u64>,
     /// When the host of a replica may last have been late.
     pub late_host_seen: Option<u64>,
+    /// When a running broker may last have owed an answer, in a wait that a backlog has paused.
+    pub pause_seen: Option<u64>,
     /// The current decision erases the claim of the choice, so the wait must end.
     pub must_end: bool,
     pub is_denied: bool,
@@ -99,6 +102,7 @@ pub(super) struct Doubts {
     /// Since when a broker may be starting. A heartbeat that leaves it unfenced ends that.
     starting: BTreeMap<i32, u64>,
     pub runs: Runs,
+    pub backlogs: Backlogs,
     pub waits: BTreeMap<Key, Wait>,
     /// The choices that the current decision may have deferred, and whether it surely has.
     pub deferred: Vec<(Key, i32, bool)>,

@@ -18,6 +18,8 @@
 //!
 //! With that key, all replicas are awaited. An answer counts only for its broker epoch and its
 //! leader epoch. `overrulings_proven.rs` judges the messages.
+//!
+//! With or without it, a backlog pauses the wait for a running broker (`backlogs.rs`).
 
 use std::cmp::Ordering;
 
@@ -27,12 +29,12 @@ use kraftd_core::records::rescue::Rescue;
 use kraftd_core::types::log_end::{LogQuery, NoLogEnd, QueryFailure};
 use kraftd_core::types::{NodeId, Ticket, Uuid};
 
-use super::broker_runs::UNREACHABLE_MS;
+use super::broker_runs::{COLD_WAITS, UNREACHABLE_MS};
 use super::doubts::{Answer, Choice, Doubts, Wait, Waiting, wait_ms, waits_for_all};
 use super::late_hosts::{self, Moment};
 use super::model::{self, Found, NO_LEADER, State};
 use super::partitions_changed::{Due, Election, Wish};
-use super::{Decision, Soft, endings_recorded};
+use super::{Decision, Soft, backlogs, endings_recorded};
 use crate::brokers::answers::Answered;
 use crate::laws::{elections_keep_messages, overrulings_proven};
 
@@ -150,16 +152,53 @@ impl Wait {
             self.batches_seen = Some(now);
         }
         let is_cold = |id| is_active(id) && runs.is_cold(id, wait_ms, last_check);
-        let owes_answer = |id| self.answers.len() > 1 || !self.has_sure_answer(image, id);
         let can_compare = |id| is_cold(id) || self.answer(image, id).is_some();
         let has_pair = replicas.filter(|id| can_compare(*id)).count() > 1;
         let is_choice_awaited = !has_rival && running.clone().any(can_compare);
-        if has_pair && alive.clone().any(|id| is_cold(id) && owes_answer(id)) {
+        if has_pair
+            && alive
+                .clone()
+                .any(|id| is_cold(id) && self.may_owe_answer(image, id))
+        {
             self.cold_seen = Some(now);
         }
         if is_choice_awaited && !alive.clone().all(is_active) {
             self.loading_seen = Some(now);
         }
+    }
+
+    /// Notes whether the wait for a running broker lasts, if its pauses do not count.
+    fn watch_pauses(&mut self, found: &Found<'_>, doubts: &Doubts, settings: &Settings, now: u64) {
+        let (image, last_check) = (found.image, now.saturating_sub(CHECK_MS));
+        let wait_ms = wait_ms(image, settings);
+        let longest_ms = WAITS_MAX * wait_ms;
+        let Some(since) = self.since.filter(|since| last_check <= since + longest_ms) else {
+            return;
+        };
+        let is_default = !waits_for_all(image, settings);
+
+        let has_paused_wait = |id: i32| {
+            let unfenced_at = doubts.runs.unfenced_at(id);
+            let lasts = |start: u64, waits: u64| {
+                let paused_ms = doubts.backlogs.paused_ms(unfenced_at.unwrap_or(0), start);
+                paused_ms > 0 && last_check <= start + waits * wait_ms + paused_ms
+            };
+            let has_second_wait = is_default && self.answer(image, id).is_some();
+            let minute_start = unfenced_at.filter(|_| is_default && !found.allows_unclean());
+            lasts(since, 1 + u64::from(has_second_wait))
+                || minute_start.is_some_and(|start| lasts(start, COLD_WAITS))
+        };
+        let is_awaited = |id: &i32| {
+            model::is_active(image, *id) && self.may_owe_answer(image, *id) && has_paused_wait(*id)
+        };
+        if found.old.replicas.iter().any(is_awaited) {
+            self.pause_seen = Some(now);
+        }
+    }
+
+    /// Once two replicas have answered, the proof can need further answers of both.
+    fn may_owe_answer(&self, image: &Image, id: i32) -> bool {
+        self.answers.len() > 1 || !self.has_sure_answer(image, id)
     }
 
     fn has_sure_answer(&self, image: &Image, id: i32) -> bool {
@@ -549,10 +588,11 @@ pub(super) fn is_in_time(
         let limit_ms = wait_ms(image, settings).max(CHECK_MS * u64::from(wait.is_disturbed));
         let mut end = wait.since.map(|since| since + limit_ms);
         let (topic_id, index) = *key;
-        if let Some(found) = Found::new(image, image.topic_by_id(topic_id), index)
+        let found = Found::new(image, image.topic_by_id(topic_id), index);
+        if let Some(found) = &found
             && let Some(since) = wait.since.filter(|_| !waits_for_all(image, settings))
         {
-            wait.watch(&found, doubts, settings, now);
+            wait.watch(found, doubts, settings, now);
             law!(
                 now <= since.max(wait.rival_seen) + 2 * CHECK_MS,
                 "not in vain: at {now}, {key:?} still has {wait:?}"
@@ -572,6 +612,16 @@ pub(super) fn is_in_time(
                     excuses.push(excuse);
                 }
             }
+        }
+
+        // A backlog is an excuse only for a wait that has no other.
+        if let Some(found) = &found {
+            wait.watch_pauses(found, doubts, settings, now);
+        }
+        let until = wait.pause_seen.map(|seen| seen + CHECK_MS);
+        if end.is_some_and(|end| end < now) && until >= Some(now) {
+            end = until;
+            excuses.push(backlogs::EXCUSED);
         }
         law!(
             end.is_none_or(|end| now <= end)

@@ -9,6 +9,7 @@
 //! laws then check each change by itself, and what must hold after the last step.
 
 mod background_work;
+pub(crate) mod backlogs;
 mod broker_runs;
 mod brokers_registered;
 mod claims_kept;
@@ -233,6 +234,7 @@ impl Ledger {
             self.check_next(context, None);
         }
         if self.end == end && now < wakeup {
+            self.doubts.backlogs.note_idle(now);
             let image = context.log.at(end);
             background_work::is_done(
                 image,
@@ -241,6 +243,8 @@ impl Ledger {
                 times,
                 context.counts,
             );
+        } else {
+            self.doubts.backlogs.note_busy(now);
         }
     }
 
