@@ -27,7 +27,7 @@ net: auth config pki
 wire:
 open_files:
 client: auth config net open_files wire
-server: auth buffers client config net open_files wire
+server: auth buffers client config net open_files storage wire
 
 common:
 diagnosis:

@@ -215,7 +215,7 @@ pub use self::diagnosis::diagnose;
 pub use self::entry::Entry;
 pub use self::facts::cluster::{ClusterFacts, SuspectedBrokers};
 pub use self::facts::condition::{Condition, ConditionCounts};
-pub use self::facts::counts::{BrokerLoad, Counts};
+pub use self::facts::counts::{BrokerLoad, Counts, CountsRecorder};
 pub use self::facts::fact::Fact;
 pub use self::facts::layout::{THROTTLE_RATE_KEYS, THROTTLED_REPLICAS_KEYS};
 pub use self::facts::listed::{PartitionList, PartitionName};

@@ -36,9 +36,10 @@ use crate::observer::tree::{Provenance, View};
 /// The pause between two steps of the follower. It joins many small commits into one step, and
 /// leaves the processors to the node. Requests do not wait for it.
 const STEP_PAUSE: Duration = Duration::from_millis(50);
-/// The pause between two steps while a client waits for events. It only gives requests a chance to
-/// take the follower's lock.
-const SUBSCRIBED_PAUSE: Duration = Duration::from_millis(1);
+/// The pause between two steps while a client waits for events, and in a burst, in which the
+/// follower's old image would soon be a second copy of the metadata. It only gives requests a
+/// chance to take the follower's lock.
+const SHORT_PAUSE: Duration = Duration::from_millis(1);
 /// The longest time for which the follower waits for requests to release the timeline. A slow
 /// download can take much longer.
 const TIMELINE_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -91,7 +92,6 @@ pub(super) struct Reader {
     /// Extends the history to the log from before the node's start.
     pub(super) older_history: OnDemand,
     pub(super) topic_histories: TopicHistories,
-    counts: Mutex<Arc<Counts>>,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
     recurrences: Mutex<Recurrences>,
@@ -135,7 +135,6 @@ impl Reader {
             follower: Mutex::new(follower),
             older_history,
             topic_histories: TopicHistories::default(),
-            counts: Mutex::default(),
             past: Mutex::default(),
             recurrences: Mutex::default(),
         }
@@ -175,12 +174,11 @@ impl Reader {
             }
         }
         let timeline = follower.timeline(published.end);
-        drop(follower);
 
         let image = published.image.clone();
         Metadata {
             timeline,
-            ..self.counted(image, Provenance::of(&published), &mut lock(&self.counts))
+            ..self.counted(image, Provenance::of(&published), &mut follower.counts)
         }
     }
 
@@ -347,13 +345,7 @@ impl Reader {
             // memory, because the request has the same one as the follower.
             let deadline = Instant::now() + TIMELINE_WAIT_MAX;
             while lock(&self.follower).is_timeline_in_use() && Instant::now() < deadline {
-                sleep(STEP_PAUSE).await;
-            }
-
-            // During a burst, an old image soon shares no memory with the node's, and a comparison
-            // of the two takes longer than a new count.
-            if self.live.activity().is_burst(Instant::now()) {
-                *lock(&self.counts) = Arc::default();
+                sleep(SHORT_PAUSE).await;
             }
 
             let step = catch_panic(|| {
@@ -367,8 +359,9 @@ impl Reader {
                 pace.wait(offsets, fault).await;
             }
 
-            if self.live.recent().has_subscribers() {
-                sleep(SUBSCRIBED_PAUSE).await;
+            if self.live.activity().is_burst(Instant::now()) || self.live.recent().has_subscribers()
+            {
+                sleep(SHORT_PAUSE).await;
             } else {
                 sleep(STEP_PAUSE).await;
             }

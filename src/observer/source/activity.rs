@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 /// A commit of at least this many records is part of a burst. The controller writes a large change
 /// in slices of more records than this.
-const BURST_RECORDS: i64 = 500;
+pub(super) const BURST_RECORDS: i64 = 500;
 /// A burst ends after this time without a commit of [`BURST_RECORDS`] or more.
 const CALM_TIME: Duration = Duration::from_millis(200);
 /// The longest time for which a burst delays background work, which must go on even if a client

@@ -9,11 +9,12 @@ use kraftd_core::node::PublishedState;
 use kraftd_core::records::Record;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, Timestamp};
-use kraftd_diagnosis::Timeline;
 use kraftd_diagnosis::facts::series::{Series, SeriesRecorder};
+use kraftd_diagnosis::{Counts, CountsRecorder, Timeline};
 use kraftd_shell::storage::listing;
 use kraftd_shell::storage::reader::Source;
 
+use super::activity::BURST_RECORDS;
 use super::follower::{LogFollower, Read, snapshot_for};
 use super::live::Live;
 use super::past::{self, At, Start, Target};
@@ -37,10 +38,15 @@ pub struct HistoryFollower {
     causes: Causes,
     timeline: Arc<Timeline>,
     series: SeriesRecorder,
+    /// The counts of the last request. The next one updates them by a comparison of two images.
+    /// They follow a large step at once, because their image would soon share no memory with the
+    /// node's.
+    pub counts: Arc<Counts>,
 }
 
-/// Shows each record to the timeline and the series.
+/// Shows each record to the timeline, the series and the counts.
 struct Recorders<'a> {
+    counts: Option<&'a mut CountsRecorder>,
     timeline: &'a mut Timeline,
     series: &'a mut SeriesRecorder,
     time: Timestamp,
@@ -49,10 +55,16 @@ struct Recorders<'a> {
 impl Visitor for Recorders<'_> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
         self.timeline.add(record, offset, self.time);
+        if let Some(counts) = &mut self.counts {
+            counts.before(image, record, offset);
+        }
         self.series.before(image, record, offset)
     }
 
     fn after(&mut self, image: &Image, record: &Record, offset: Offset) {
+        if let Some(counts) = &mut self.counts {
+            counts.after(image, record, offset);
+        }
         self.series.after(image, record, offset);
     }
 }
@@ -67,6 +79,7 @@ impl HistoryFollower {
             feed: Feed::new(image, start.offset, start.offset, false),
             causes: Causes::new(&Filter::ALL),
             timeline: Arc::default(),
+            counts: Arc::default(),
         }
     }
 
@@ -136,8 +149,15 @@ impl HistoryFollower {
         for batch in batches.drain(..older_count) {
             timeline::add(Arc::make_mut(&mut self.timeline), &batch, published.end);
         }
+
+        let end = batches.last().map_or(self.feed.end(), Batch::end_offset);
+        let is_large = end.0 - self.feed.end().0 >= BURST_RECORDS;
+        let mut counts = is_large.then(|| {
+            let counts = std::mem::take(&mut self.counts);
+            CountsRecorder::new(Arc::unwrap_or_clone(counts), self.feed.image())
+        });
         if !batches.is_empty() {
-            self.replay(&batches, published, recent);
+            self.replay(&batches, published, recent, counts.as_mut());
         }
 
         if let Some(history_start) = self.timeline.wanted_baseline_offset() {
@@ -149,6 +169,9 @@ impl HistoryFollower {
         // With the node's own image, the metadata is in memory only once.
         if self.feed.end() == published.end && !published.has_open_transaction {
             self.feed.adopt(published.image.clone(), published.end);
+        }
+        if let Some(counts) = counts {
+            self.counts = Arc::new(counts.finish(self.feed.image()));
         }
         Ok(())
     }
@@ -192,11 +215,17 @@ impl HistoryFollower {
         Ok(batches)
     }
 
-    fn replay(&mut self, batches: &[Batch], published: &PublishedState, recent: &Recent) {
+    fn replay(
+        &mut self,
+        batches: &[Batch],
+        published: &PublishedState,
+        recent: &Recent,
+        mut counts: Option<&mut CountsRecorder>,
+    ) {
         let last_other = batches.iter().rposition(|batch| !is_routine(batch));
         let (earlier, routine) = batches.split_at(last_other.map_or(0, |at| at + 1));
         for batch in earlier {
-            self.add(batch, None, recent);
+            self.add(batch, None, recent, counts.as_deref_mut());
         }
 
         // With the node's image as its goal, the feed leaves partitions of its own image outdated.
@@ -205,18 +234,26 @@ impl HistoryFollower {
             && !published.has_open_transaction
             && !self.series.needs_recount_for(&published.image);
         for batch in routine {
-            self.add(batch, is_goal.then_some(&published.image), recent);
+            let goal = is_goal.then_some(&published.image);
+            self.add(batch, goal, recent, counts.as_deref_mut());
         }
         recent.set_open_line(self.causes.open_line());
     }
 
-    fn add(&mut self, batch: &Batch, goal: Option<&Image>, recent: &Recent) {
+    fn add(
+        &mut self,
+        batch: &Batch,
+        goal: Option<&Image>,
+        recent: &Recent,
+        counts: Option<&mut CountsRecorder>,
+    ) {
         let timeline = Arc::make_mut(&mut self.timeline);
         if batch.is_control() {
             timeline.add_batch(batch, batch.end_offset());
         }
 
         let mut recorders = Recorders {
+            counts,
             timeline,
             series: &mut self.series,
             time: batch.max_timestamp(),
@@ -253,6 +290,7 @@ impl HistoryFollower {
         // Report only the gap, not the differences across it: the recent changes might have room
         // for only a part of those.
         let mut gap = Vec::new();
+        self.counts = Arc::default();
         self.series = SeriesRecorder::new(&image, end, at.time, min_isr);
         self.feed.jump(image, at, false, &mut gap);
 

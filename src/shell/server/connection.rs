@@ -19,6 +19,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use super::client::Peer;
 use super::closing::Closing;
+use super::limits::ConnectionLimits;
 use super::limits::budget::{
     Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
 };
@@ -78,19 +79,6 @@ pub(crate) trait Service: Send + Sync + 'static {
         peer: &mut Peer,
         request: Self::Request,
     ) -> impl Future<Output = Result<Response, Closing>> + Send;
-}
-
-/// Limits of every connection.
-#[derive(Clone, Debug)]
-pub(crate) struct ConnectionLimits {
-    /// `socket.request.max.bytes`.
-    pub(crate) frame_bytes_max: usize,
-    /// `connections.max.idle.ms`.
-    pub(crate) idle_max: Option<Duration>,
-    /// The longest time from the first byte of a frame to the last, in both directions.
-    pub(crate) frame_time_max: Duration,
-    pub(crate) budget: Budget,
-    pub(crate) downloads: Budget,
 }
 
 /// The state that the request loop and the response loop of a connection share.

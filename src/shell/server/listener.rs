@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout};
 
 use super::client::{ClientInfo, Peer};
 use super::closing::{Closing, Warnings};
-use super::connection::{self, ConnectionLimits, Service};
-use super::limits::{Admission, Limits, ListenerLimits, Rate, Slot, Slots};
+use super::connection::{self, Service};
+use super::limits::{Admission, ConnectionLimits, Limits, ListenerLimits, Rate, Slot, Slots};
 use super::login::LoginState;
 use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;

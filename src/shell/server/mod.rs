@@ -37,14 +37,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub use self::closing::Warnings;
-use self::connection::ConnectionLimits;
 use self::core::Core;
 use self::dispatch::Dispatch;
 pub use self::dispatch::log_levels::LogLevels;
-use self::limits::Limits;
 use self::limits::budget::Budget;
 use self::limits::dynamic_limits::DynamicLimits;
 use self::limits::voters::VoterShares;
+use self::limits::{ConnectionLimits, Limits};
 use self::listener::{BoundListener, Shared};
 use self::security::Security;
 use crate::config;

@@ -14,7 +14,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::closing::Closing;
-use super::connection::ConnectionLimits;
+use super::limits::ConnectionLimits;
 use super::limits::budget::{FREE_BYTES, Reservation, Stalled, WaitError, wait_for};
 use crate::storage::threads::FilePart;
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use self::budget::Budget;
 use crate::lock;
 use crate::open_files::OpenFiles;
 
@@ -31,6 +32,19 @@ pub(crate) struct Limits {
     pub(crate) files: OpenFiles,
     pub(crate) rate: Rate,
     by_ip: Mutex<ByIp>,
+}
+
+/// The limits of each open connection.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionLimits {
+    /// `socket.request.max.bytes`.
+    pub(crate) frame_bytes_max: usize,
+    /// `connections.max.idle.ms`.
+    pub(crate) idle_max: Option<Duration>,
+    /// The longest time from the first byte of a frame to the last, in both directions.
+    pub(crate) frame_time_max: Duration,
+    pub(crate) budget: Budget,
+    pub(crate) downloads: Budget,
 }
 
 /// The limits of one listener.

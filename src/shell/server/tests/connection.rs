@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::server::client::{ClientInfo, Peer};
 use crate::server::closing::Closing;
 use crate::server::connection::*;
+use crate::server::limits::ConnectionLimits;
 use crate::server::limits::budget::{Budget, HeavyWork};
 use crate::server::sending::ResponseFrame;
 

@@ -1,6 +1,8 @@
 //! Counts the partitions by condition and by broker. An update for a new image reads only the
 //! topics that have changed.
 
+mod recorder;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -14,6 +16,7 @@ use kraftd_core::image::{Broker, Image, Partition, TopicRef, configs};
 use kraftd_core::types::Uuid;
 use kraftd_core::types::ids::DIR_MIGRATING;
 
+pub use self::recorder::CountsRecorder;
 use super::by_shape::PARTITION_SHAPES_MAX;
 use super::condition::{Condition, ConditionCounts};
 use super::layout::{ClusterLayout, Weakness, Weaknesses};
