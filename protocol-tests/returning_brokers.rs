@@ -11,7 +11,7 @@ use kraftd_core::records::{
     VersionedRecord,
 };
 use kraftd_core::types::features::{METADATA_VERSION, MetadataVersion};
-use kraftd_core::types::log_end::{LogAnswer, LogEnd};
+use kraftd_core::types::log_end::{LogAnswer, LogEnd, LogQuery};
 use kraftd_core::types::{NodeId, Now, Offset, PartitionId, SplitMix, Uuid};
 
 const PARTITIONS: usize = 3_000;
@@ -25,6 +25,9 @@ struct Cluster {
     now: Now,
     step_count: usize,
     query_count: usize,
+    unanswered: Vec<LogQuery>,
+    /// The most partitions for which one step or one answer has built queries.
+    queried_at_once_max: usize,
     asked_replicas: BTreeSet<(NodeId, PartitionId)>,
 }
 
@@ -52,6 +55,8 @@ impl Cluster {
             now: Now::default(),
             step_count: 0,
             query_count: 0,
+            unanswered: Vec::new(),
+            queried_at_once_max: 0,
             asked_replicas: BTreeSet::new(),
         }
     }
@@ -70,6 +75,11 @@ impl Cluster {
         for written in rule(&view, &mut self.soft) {
             self.image.replay(&written.record, Offset(1)).unwrap();
         }
+
+        let queries = self.soft.safeguards.take_comparison_queries();
+        let queried = queries.iter().map(|query| query.partitions.len()).sum();
+        self.queried_at_once_max = self.queried_at_once_max.max(queried);
+        self.unanswered.extend(queries);
     }
 
     /// Unfences all brokers, and runs until all partitions have leaders. Each step takes `step_ms`.
@@ -98,7 +108,7 @@ impl Cluster {
 
     /// Each broker answers at once that its logs are empty.
     fn answer_queries(&mut self) {
-        for query in self.soft.safeguards.take_comparison_queries() {
+        for query in std::mem::take(&mut self.unanswered) {
             self.query_count += 1;
             let replicas = query.partitions.iter().map(|one| (query.broker, one.index));
             self.asked_replicas.extend(replicas);
@@ -172,5 +182,19 @@ fn work_of_a_return_grows_with_the_partitions_and_not_with_the_brokers() {
 fn slow_controller_asks_every_replica_before_its_election() {
     let mut cluster = Cluster::after_power_cut(6);
     cluster.return_all(1_000);
+    assert_eq!(cluster.asked_replicas.len(), REPLICAS * PARTITIONS);
+}
+
+/// Such a step took over half a second with 300 brokers, so that the voters replaced each leader.
+#[test]
+fn no_step_builds_the_queries_of_all_brokers() {
+    const FULL_QUERY: usize = 2_000;
+
+    // The controller is so quick that all queries have waited equally long for more partitions.
+    let mut cluster = Cluster::after_power_cut(60);
+    cluster.return_all(0);
+
+    let most = cluster.queried_at_once_max;
+    assert!((FULL_QUERY..2 * FULL_QUERY).contains(&most), "{most}");
     assert_eq!(cluster.asked_replicas.len(), REPLICAS * PARTITIONS);
 }

@@ -138,8 +138,8 @@ pub(in crate::controller) struct BrokerLogQueries {
     pub starting_until: BTreeMap<NodeId, Instant>,
     /// The queries that the node has yet to send to the brokers.
     pub outgoing_queries: Vec<LogQuery>,
-    /// When the first query that waits for further partitions must be sent.
-    pub lingering_until: Option<Instant>,
+    /// When the next query must be sent that waits for further partitions, or for its turn.
+    pub queries_due_at: Option<Instant>,
     /// Until when [`Self::count_backlog`] has counted.
     backlog_counted_until: Instant,
 }
@@ -259,8 +259,10 @@ impl BrokerLogQueries {
         }
     }
 
-    /// Queues a query about the pending partitions for each broker that is ready for the next one.
-    /// A query that is not full first waits `linger_ms` for further partitions.
+    /// Queues a query about the pending partitions for each broker that is ready for the next one,
+    /// until they have as many partitions as a full one. Full queries for hundreds of brokers would
+    /// take so long that the voters replace this controller. A query that is not full first waits
+    /// `linger_ms` for further partitions.
     /// `answer_state` tells what a broker has answered about a partition so far.
     pub(super) fn queue_queries<'a>(
         &mut self,
@@ -269,8 +271,9 @@ impl BrokerLogQueries {
         answer_state: impl Fn(&Broker, PartitionKey) -> LogAnswerState<'a>,
     ) {
         let now = view.now.instant;
-        self.lingering_until = None;
+        self.queries_due_at = None;
 
+        let mut partition_count = 0;
         for (id, state) in &mut self.brokers {
             let is_idle = state.pending.is_empty() && state.pending_batches.is_empty();
             if now < state.next_query_at || is_idle {
@@ -284,13 +287,20 @@ impl BrokerLogQueries {
                 || !state.pending_batches.is_empty();
             let linger_end = state.next_query_at.plus_ms(linger_ms);
             if !is_full && now < linger_end {
-                let first_end = self.lingering_until.get_or_insert(linger_end);
+                let first_end = self.queries_due_at.get_or_insert(linger_end);
                 *first_end = linger_end.min(*first_end);
                 continue;
             }
 
+            if partition_count >= PARTITIONS_PER_QUERY_MAX {
+                self.queries_due_at = Some(now);
+                return;
+            }
+            let pending_count = state.pending.len();
             let partitions =
                 state.take_partitions_for_next_query(view, |key| answer_state(broker, key));
+            partition_count += pending_count - state.pending.len();
+
             if let Some(query) = build_comparison_query(view, broker, partitions) {
                 state.next_query_at = now.plus_ms(ANSWER_TIMEOUT_MS);
                 if asks_for_batches(&query) {

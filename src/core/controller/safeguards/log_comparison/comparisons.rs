@@ -168,7 +168,7 @@ impl LogComparisons {
     /// When [`Self::step`] must run next.
     pub(in crate::controller) fn due(&self) -> Instant {
         if self.check_queue.is_empty() {
-            let queries_due = self.access.lingering_until.unwrap_or(Instant::NEVER);
+            let queries_due = self.access.queries_due_at.unwrap_or(Instant::NEVER);
             self.sweep_due().min(queries_due)
         } else {
             Instant(0)
