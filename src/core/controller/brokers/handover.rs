@@ -196,8 +196,14 @@ impl Handovers {
             return true;
         }
 
-        let next_position =
-            elect_leaderless_of(view, broker.id, cause, ScanPosition::default(), records);
+        // When brokers return together, a step for each would delay all other heartbeats.
+        let mut queued = self.tasks.iter();
+        let is_in_crowd = queued.any(HandoverTask::is_for_a_returned_broker);
+        let next_position = if is_in_crowd {
+            Some(ScanPosition::default())
+        } else {
+            elect_leaderless_of(view, broker.id, cause, ScanPosition::default(), records)
+        };
         if let Some(position) = next_position {
             task.position = position;
             self.tasks.push_back(task);
@@ -362,6 +368,10 @@ impl HandoverTask {
             is_first_pass_done: false,
             commit_wait: None,
         }
+    }
+
+    fn is_for_a_returned_broker(&self) -> bool {
+        self.incarnation.is_some() && self.goal == HandoverGoal::Elect
     }
 
     fn is_for_broker(&self, id: NodeId) -> bool {
@@ -568,15 +578,15 @@ fn elect_all_leaderless(
     records: &mut DecisionDraft<'_>,
 ) -> Option<ScanPosition> {
     let image = view.image;
-    let partitions = image
-        .partitions_with_leader_from(NodeId::NONE, from)
-        .filter(|(_, found)| found.state.replicas().iter().any(|id| image.is_active(*id)));
+    let mut leaderless = image.partitions_with_leader_from(NodeId::NONE, from);
+
+    // The skipped ones count too: after a power cut, they can be all partitions.
     let checks_max = PARTITION_CHECKS_PER_STEP_MAX;
-    leaders::update_slice(
-        view,
-        BrokerChange::Unfenced,
-        partitions,
-        checks_max,
-        records,
-    )
+    let partitions = leaderless
+        .by_ref()
+        .take(checks_max)
+        .filter(|(_, found)| found.state.replicas().iter().any(|id| image.is_active(*id)));
+    let cause = BrokerChange::Unfenced;
+    leaders::update_slice(view, cause, partitions, checks_max, records)
+        .or_else(|| leaderless.next().map(|(position, _)| position))
 }

@@ -354,6 +354,44 @@ fn unfenced_broker_is_elected_in_slices() {
 }
 
 #[test]
+fn heartbeat_of_a_second_returning_broker_leaves_its_elections_to_the_steps() {
+    let mut world = leaderless();
+    let left_by_3 = PartitionRecord {
+        isr: vec![3],
+        leader: -1,
+        ..on(&[3])
+    };
+    world.topic("of-3", Uuid::from_u128(0x7070), vec![left_by_3; 10]);
+    world.change(3, |it| it.fenced = 1);
+
+    world.beat(1, |_| {}).unwrap();
+    let decision = world.beat(3, |_| {}).unwrap();
+    assert_eq!(summaries(&decision), ["change v0 of 3, unfenced"]);
+
+    world.steps();
+    assert_eq!((world.led_by(3), world.image.leaderless_count()), (10, 0));
+}
+
+#[test]
+fn new_controller_checks_the_partitions_of_fenced_brokers_in_slices() {
+    let mut world = World::with_brokers(&[1, 2]);
+    let left_by = |id| PartitionRecord {
+        isr: vec![id],
+        leader: -1,
+        ..on(&[id])
+    };
+    let offline = vec![left_by(2); 2 * leaders::PARTITION_CHECKS_PER_STEP_MAX];
+    world.topic("offline", Uuid::from_u128(0x70), offline);
+    world.topic("next", Uuid::from_u128(0x71), vec![left_by(1)]);
+    world.change(2, |it| it.fenced = 1);
+    world.reset_soft();
+
+    let lengths = [(); 3].map(|()| world.step().len());
+    assert_eq!(lengths, [0, 0, 1]);
+    assert_eq!(world.led_by(1), 1);
+}
+
+#[test]
 fn new_controller_continues_elections() {
     let mut world = leaderless();
     world.beat(1, |_| {}).unwrap();

@@ -302,6 +302,13 @@ impl LogComparisons {
             self.sweep_backoff.swept_at = view.now.instant;
         }
 
+        // To grow a map with a million elections would take a step of 0.2 s.
+        let waiting_count = self.waiting.len();
+        if waiting_count == view.settings.changes_per_step {
+            let further_max = view.image.leaderless_count().saturating_sub(waiting_count);
+            self.waiting.reserve(further_max);
+        }
+
         // A broker may have returned, so a paused comparison starts again at once.
         let previous = self.waiting.get_mut(&deferred.key).filter(|previous| {
             previous.leader_epoch == deferred.leader_epoch && previous.repeats_at.is_none()
