@@ -13,9 +13,6 @@ const BROKERS: usize = 150;
 fn all_brokers_download_the_snapshot_and_are_compared_under_one_leader() {
     let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3])
         .without_proxies()
-        // A follower then bears 950 ms of silence. With the default of 500 ms, one step of an
-        // unoptimised leader on a busy machine would start an election.
-        .controller_lines(&["controller.quorum.fetch.timeout.ms=5000"])
         .build();
     let voters = cluster.controllers();
     for id in &voters {

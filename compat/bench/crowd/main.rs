@@ -18,8 +18,8 @@
 //! traffic.
 //!
 //! Each line of the output is a name and a number: `ready`, then the seconds of each stage, then
-//! the counts of [`print_counts`]. Before each stage the program reads a line of its input, if that
-//! is open, so that the caller can measure the voters in between.
+//! the counts of [`print_counts`]. Before each stage and before its end, the program reads a line
+//! of its input, if that is open, so that the caller can measure the voters in between.
 
 mod broker;
 mod link;
@@ -84,6 +84,13 @@ async fn play(quorum: &Rc<Quorum>, cluster: StoredCluster) -> Result<()> {
 
     let elections = link.describe_quorum().await.epoch - first_epoch;
     print_counts(&brokers, cluster.replicas, elections);
+
+    // The leader would look into the crash of each broker, which is no part of the return.
+    wait_for_caller().await
+}
+
+async fn wait_for_caller() -> Result<()> {
+    spawn_blocking(|| std::io::stdin().read_line(&mut String::new())).await??;
     Ok(())
 }
 
@@ -100,7 +107,7 @@ fn print_counts(brokers: &[Broker], replicas: usize, elections: i32) {
 }
 
 async fn stage<T>(name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
-    spawn_blocking(|| std::io::stdin().read_line(&mut String::new())).await??;
+    wait_for_caller().await?;
 
     let start = Instant::now();
     let ended = timeout(STAGE_MAX, work).await;
