@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{Image, configs};
 use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::BatchBuilder;
@@ -13,6 +14,7 @@ use kraftd_core::records::{
 };
 use kraftd_core::types::{Epoch, Offset, SplitMix, Timestamp, Uuid};
 use kraftd_diagnosis::facts::series::SeriesRecorder;
+use kraftd_diagnosis::{Counts, CountsRecorder};
 use kraftd_shell::storage::copy::CopiedSegment;
 
 use crate::observer::history::causes::Causes;
@@ -314,5 +316,87 @@ fn history_of_random_logs_does_not_depend_on_the_images_that_the_node_publishes(
             format!("{:?}", series.series),
             "seed {seed}"
         );
+    }
+}
+
+/// Updates `counts` for `image`, and compares them with new ones.
+#[track_caller]
+fn assert_counts_of(counts: &mut Counts, image: &Image) {
+    let mut expected = Counts::default();
+    expected.update(image, MinIsrDefaults::new(image, None));
+    counts.update(image, MinIsrDefaults::new(image, None));
+    assert!(*counts == expected);
+}
+
+#[test]
+fn recorded_counts_of_random_logs_equal_new_ones() {
+    let mut continued_count = 0;
+    for seed in 0..60 {
+        let mut log = RandomLog(SplitMix::new(seed));
+        let mut feed = Feed::new(Image::empty(), Offset::ZERO, Offset::ZERO, false);
+        let mut counts = Counts::default();
+
+        for _ in 0..40 {
+            for records in log.groups(feed.image()) {
+                let mut recorder = CountsRecorder::new(counts, feed.image());
+                feed.apply_beside(&batch_at(feed.end(), &records), None, &mut recorder);
+                counts = recorder.finish(feed.image());
+
+                let has_change = records
+                    .iter()
+                    .any(|it| matches!(it, Record::PartitionChange(_)));
+                continued_count += usize::from(has_change && counts.image().topic_count() > 0);
+                assert_counts_of(&mut counts, feed.image().without_open_transaction());
+            }
+        }
+    }
+    assert!(continued_count > 50, "{continued_count}");
+}
+
+#[test]
+fn counts_follow_a_burst_and_keep_no_old_image() {
+    const PARTITIONS: i32 = 3_000;
+    let dir = tempfile::tempdir().unwrap();
+    let mut segment = CopiedSegment::create(dir.path(), Offset::ZERO).unwrap();
+    let (mut follower, live) = follow(dir.path(), &PublishedState::empty());
+    let mut node = Feed::new(Image::empty(), Offset::ZERO, Offset::ZERO, false);
+
+    let with_isr = |isr: &[i32]| {
+        Vec::from_iter((0..PARTITIONS).map(|index| {
+            Record::from(PartitionChangeRecord {
+                isr: Some(isr.to_vec()),
+                leader: isr[0],
+                ..change(index)
+            })
+        }))
+    };
+    let steps = [
+        (vec![topic(0, PARTITIONS)], false),
+        (vec![with_isr(&[2, 3])], true),
+        (vec![with_isr(&[3]), with_isr(&[1, 2, 3])], true),
+        (vec![with_isr(&[1]), topic(1, 1)], false),
+    ];
+    for (batches, are_counts_kept) in steps {
+        for records in batches {
+            let batch = batch_at(node.end(), &records);
+            segment.append(batch.bytes()).unwrap();
+            node.apply(&batch, &mut Vec::new());
+        }
+        let published = PublishedState {
+            image: node.image().clone(),
+            end: node.end(),
+            ..PublishedState::empty()
+        };
+        follower
+            .step(&live, &published, live.recent(), None)
+            .unwrap();
+
+        let expected_image = if are_counts_kept {
+            published.image
+        } else {
+            Image::empty()
+        };
+        assert!(*follower.counts.image() == expected_image);
+        assert_counts_of(Arc::make_mut(&mut follower.counts), node.image());
     }
 }
