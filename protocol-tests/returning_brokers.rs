@@ -93,7 +93,6 @@ impl Cluster {
                 let decision = controller::decide(view, soft, 1, &Context::default(), request);
                 decision.unwrap().records
             });
-            self.step_count += 1;
         }
 
         while self.image.leaderless_count() > 0 {

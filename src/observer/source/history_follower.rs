@@ -150,8 +150,9 @@ impl HistoryFollower {
             timeline::add(Arc::make_mut(&mut self.timeline), &batch, published.end);
         }
 
-        let end = batches.last().map_or(self.feed.end(), Batch::end_offset);
-        let is_large = end.0 - self.feed.end().0 >= BURST_RECORDS;
+        let is_large = batches
+            .last()
+            .is_some_and(|last| last.end_offset() >= self.feed.end().plus(BURST_RECORDS));
         let mut counts = is_large.then(|| {
             let counts = std::mem::take(&mut self.counts);
             CountsRecorder::new(Arc::unwrap_or_clone(counts), self.feed.image())

@@ -38,11 +38,10 @@ use tokio::task::JoinSet;
 
 pub use self::closing::Warnings;
 use self::core::Core;
-use self::dispatch::Dispatch;
 pub use self::dispatch::log_levels::LogLevels;
+use self::dispatch::{Dispatch, Fetches};
 use self::limits::budget::Budget;
 use self::limits::dynamic_limits::DynamicLimits;
-use self::limits::voters::VoterShares;
 use self::limits::{ConnectionLimits, Limits};
 use self::listener::{BoundListener, Shared};
 use self::security::Security;
@@ -168,8 +167,7 @@ impl Listening {
                 settings,
                 levels,
                 budget: connection_limits.budget.clone(),
-                downloads: connection_limits.downloads.clone(),
-                voter_shares: VoterShares::default(),
+                fetches: Fetches::new(connection_limits.downloads.clone()),
             },
             connection_limits,
             limits: Arc::new(limits),

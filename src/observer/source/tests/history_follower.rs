@@ -337,7 +337,8 @@ fn recorded_counts_of_random_logs_equal_new_ones() {
         let mut counts = Counts::default();
 
         for _ in 0..40 {
-            for records in log.groups(feed.image()) {
+            let groups = log.groups(feed.image()).into_iter();
+            for records in groups.filter(|records| !records.is_empty()) {
                 let mut recorder = CountsRecorder::new(counts, feed.image());
                 feed.apply_beside(&batch_at(feed.end(), &records), None, &mut recorder);
                 counts = recorder.finish(feed.image());

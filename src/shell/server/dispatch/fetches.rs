@@ -12,11 +12,12 @@ use kraftd_core::types::{ErrorCode, ReplicaKey};
 use tokio::time::{sleep, timeout};
 
 use super::responder::Responder;
-use super::{Dispatch, refused, submit};
+use super::{refused, submit};
 use crate::server::client::Peer;
 use crate::server::connection::Response;
 use crate::server::core::{Answer, Core, Request};
 use crate::server::limits::budget::{Budget, FREE_BYTES, Reservation};
+use crate::server::limits::voters::VoterShares;
 use crate::server::sending::{Payload, ResponseFrame};
 use crate::wire::call::RequestMeta;
 
@@ -35,10 +36,24 @@ pub(super) const fn sender(request: &Request) -> Option<ReplicaKey> {
     }
 }
 
-impl Dispatch {
+/// The memory for the responses to all fetches.
+pub(crate) struct Fetches {
+    downloads: Budget,
+    voter_shares: VoterShares,
+}
+
+impl Fetches {
+    pub(crate) fn new(downloads: Budget) -> Self {
+        Self {
+            downloads,
+            voter_shares: VoterShares::default(),
+        }
+    }
+
     /// Starts an authorized Fetch or FetchSnapshot of `replica`.
-    pub(super) async fn fetch(
+    pub(super) async fn start(
         &self,
+        core: &Arc<dyn Core>,
         peer: &mut Peer,
         mut responder: Responder,
         meta: &RequestMeta<'_>,
@@ -47,7 +62,7 @@ impl Dispatch {
     ) -> Response {
         responder.sender = refused::Sender::of(meta, &request);
 
-        let is_voter = self.core.is_confirmed_voter(replica);
+        let is_voter = core.is_confirmed_voter(replica);
         let voter_share = is_voter.then(|| self.voter_shares.try_take(replica.id));
         let voter_share = voter_share.flatten();
 
@@ -58,11 +73,11 @@ impl Dispatch {
             }
             unchanged => unchanged,
         };
-        let Some(answer) = submit::enqueue(&*self.core, request, submit::BUSY_MAX).await else {
+        let Some(answer) = submit::enqueue(&**core, request, submit::BUSY_MAX).await else {
             return Response::Ready(responder.reject(&submit::too_busy()));
         };
 
-        let core = Arc::clone(&self.core);
+        let core = Arc::clone(core);
         let budget = voter_share.is_none().then(|| self.downloads.clone());
         Response::Pending(Box::pin(async move {
             let frame = match submit::received(answer).await? {

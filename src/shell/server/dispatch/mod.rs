@@ -15,6 +15,7 @@ use kraftd_core::controller::{self, Context, Settings};
 use kraftd_core::raft;
 use kraftd_core::types::{ApiError, ErrorCode, Principal};
 
+pub(crate) use self::fetches::Fetches;
 use self::log_levels::LogLevels;
 use self::responder::{Responder, reject_envelope};
 use super::client::Peer;
@@ -22,7 +23,6 @@ use super::closing::Closing;
 use super::connection::{Cost, Response, Service};
 use super::core::{Core, Request};
 use super::limits::budget::{Budget, FREE_BYTES, HeavyWork};
-use super::limits::voters::VoterShares;
 use super::links::Links;
 use super::login;
 use crate::wire::api_table::{self, Api};
@@ -52,8 +52,7 @@ pub(crate) struct Dispatch {
     pub(crate) settings: Arc<Settings>,
     pub(crate) levels: LogLevels,
     pub(crate) budget: Budget,
-    pub(crate) downloads: Budget,
-    pub(crate) voter_shares: VoterShares,
+    pub(crate) fetches: Fetches,
     pub(crate) links: Links,
 }
 
@@ -220,7 +219,10 @@ impl Service for Dispatch {
                 self.respond(peer, &responder, &meta, local),
             )),
             Call::Core(request) if let Some(replica) = fetches::sender(&request) => {
-                Ok(self.fetch(peer, responder, &meta, replica, request).await)
+                let started = self
+                    .fetches
+                    .start(&self.core, peer, responder, &meta, replica, request);
+                Ok(started.await)
             }
             call => Ok(self.execute(responder, &meta, call).await),
         }

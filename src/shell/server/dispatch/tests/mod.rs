@@ -172,8 +172,7 @@ pub(in crate::server) fn harness(image: Image) -> Harness {
             settings: Arc::new(settings()),
             levels: LogLevels::new(Loggers::default(), Box::new(|_| {})),
             budget: Budget::new(None, 1 << 20),
-            downloads: Budget::for_downloads(),
-            voter_shares: VoterShares::default(),
+            fetches: Fetches::new(Budget::for_downloads()),
         },
         core,
         peer: Peer::new(
