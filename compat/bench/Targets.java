@@ -33,7 +33,7 @@ final class Targets {
 
     /** The measures of {@link WholeReturn}, for any number of partitions and of brokers. */
     private static final Map<String, String> OF_RETURN = Map.of(
-        "elections", "< 1",
+        "leader.changes", "< 1",
         "unasked", "< 1",
         "download.memory", "< 64",
         "cpu", "< Java / 2",

@@ -21,7 +21,7 @@ import java.util.Map;
  * stays the leader's after an election.
  *
  * <p>{@code asked} is the share of the replicas whose logs kraftd has compared; the Java controller
- * compares none. {@code elections} are the quorum's.
+ * compares none. {@code leader.changes} are the quorum's elections.
  *
  * <p>Expected: the downloads and the catch-up only copy bytes, once for each broker. The
  * registrations and the elections each write a record for every partition, with any number of
@@ -49,7 +49,7 @@ final class WholeReturn {
         {"download.memory", "MB", ""},
         {"asked", "%", "100"},
         {"unasked", "replicas", "0"},
-        {"elections", "elections", "0"},
+        {"leader.changes", "elections", "0"},
     };
 
     private final Servers.Paths paths;
@@ -158,7 +158,7 @@ final class WholeReturn {
             figures.merge("download.memory", added, Math::max);
         }
 
-        figures.put("elections", crowd.read("elections"));
+        figures.put("leader.changes", crowd.read("elections"));
         figures.put("downloads", crowd.read("downloads"));
         double replicas = crowd.read("replicas");
         double asked = crowd.read("asked");

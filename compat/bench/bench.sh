@@ -37,8 +37,12 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 for name in SCALE VOTERS BROKERS REPEATS IDLE_SECONDS CREATES ROUNDS TOPICS SECONDS_EACH; do
-  [[ ${!name:-1} =~ ^[1-9][0-9]*$ || ($name =~ SCALE|VOTERS|BROKERS && ${!name} =~ ^[0-9\ ]+$) ]] \
-    || { echo "$name=${!name} must be a positive number, in digits only." >&2; exit 2; }
+  if [[ $name =~ SCALE|VOTERS|BROKERS ]]; then
+    pattern='^[0-9 ]+$' expected='numbers in digits only, separated by spaces'
+  else
+    pattern='^[1-9][0-9]*$' expected='a positive number, in digits only'
+  fi
+  [[ ${!name:-1} =~ $pattern ]] || { echo "$name=${!name} must be $expected." >&2; exit 2; }
 done
 target=${CARGO_TARGET_DIR:-target}
 kraftd=$(realpath "${KRAFTD:-$target/release/kraftd}")
