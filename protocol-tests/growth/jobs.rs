@@ -33,7 +33,7 @@ use super::cluster::{FIRST_BROKER, topic};
 use super::counter::count;
 use super::quorum::{Quorum, answer, new_topic};
 use super::requests::{self, deletion, fence, new_acl, new_broker, new_quota, new_user, shrinking};
-use super::row::Part::{self, Acls, Brokers, Moves, Partitions, Quotas, Topics, Users};
+use super::row::Part::{self, Acls, Brokers, Configs, Moves, Partitions, Quotas, Topics, Users};
 use super::row::{Row, Scene, row};
 
 const EACH_BROKER: (&[Part], &str) = (&[Brokers], "it has each broker");
@@ -80,7 +80,7 @@ pub(crate) const ROWS: &[Row] = &[
         assert!(records > scene.image.partition_count());
     })
     .grows(
-        &[Topics, Partitions, Acls, Users, Quotas],
+        &[Topics, Partitions, Acls, Users, Quotas, Configs],
         "it has all metadata",
     ),
     row("history: a new topic", |scene| {
