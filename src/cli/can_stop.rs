@@ -140,7 +140,7 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
             let failure = source.log_read_failure.as_ref();
             let found = failure.and_then(finding_for_read_failure).into_iter();
             let lines = found
-                .flat_map(|found| [found.text, found.advice])
+                .flat_map(|found| [found.text, found.advice.to_string()])
                 .chain(denied());
             let mut lines = of_quorum.unwrap_or_else(|| lines.collect());
             lines.extend(source.broker_failure.iter().map(|why| format!("{why}.")));

@@ -82,7 +82,7 @@ fn full_volume_note(path: &Path, volume: Volume) -> Option<Finding> {
 
 fn note(path: &Path, finding: &kraftd_diagnosis::Finding) -> Finding {
     let what = format!("{} {}", finding.text, finding.advice);
-    Finding::note(finding.check.name(), path, what).with_advice(&finding.advice)
+    Finding::note(finding.check.name(), path, what).with_advice(finding.advice.to_string())
 }
 
 const fn name(severity: Severity) -> &'static str {

@@ -343,7 +343,7 @@ impl Report<'_> {
             self.whole_list(&finding.topics, finding.check.name(), indent + 2);
         }
 
-        self.out.prose(indent, &finding.advice);
+        self.out.prose(indent, &finding.advice.to_string());
         for command in finding.commands(self.bootstrap) {
             self.out.command(indent + 2, &command);
         }

@@ -134,15 +134,14 @@ impl<'a> Entry<'a> {
 
     /// The warnings of the findings whose advice the entry does not show. A warning protects data
     /// or the quorum, so it is shown even without the rest of its advice.
-    pub fn warnings(&self) -> Vec<&'static str> {
-        let mut warnings =
-            Vec::from_iter(self.findings.iter().filter_map(|finding| finding.warning));
-        let advising_findings = self.advising_findings();
-        warnings.retain(|warning| {
-            advising_findings
-                .iter()
-                .all(|finding| finding.warning != Some(warning))
-        });
+    pub fn warnings(&self) -> Vec<&'a str> {
+        let warnings_of = |findings: &[&'a Finding]| {
+            Vec::from_iter(findings.iter().flat_map(|found| found.advice.warnings()))
+        };
+        let shown_warnings = warnings_of(&self.advising_findings());
+
+        let mut warnings = warnings_of(&self.findings);
+        warnings.retain(|warning| !shown_warnings.contains(warning));
         warnings.dedup();
         warnings
     }

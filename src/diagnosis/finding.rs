@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kraftd_core::types::format::{count, number};
 use kraftd_core::types::{NodeId, Timestamp};
 
+use super::advice::Advice;
 use super::checks::table::Check;
 use super::facts::condition::Condition;
 use super::facts::listed::{PartitionList, PartitionName};
@@ -63,10 +64,7 @@ pub struct Finding {
     /// What the problem does to partitions, with the worst effect first.
     pub effects: Vec<Effect>,
     /// What the operator should do, in words.
-    pub advice: String,
-    /// The part of `advice` that prevents a loss of data or of the quorum. It is shown even if the
-    /// advice of a more specific finding about the same node replaces `advice`.
-    pub warning: Option<&'static str>,
+    pub advice: Advice,
     pub remedies: Vec<Remedy>,
     /// The ids of the brokers that the finding concerns.
     pub brokers: Vec<i32>,
@@ -125,20 +123,20 @@ impl Effect {
 impl Finding {
     /// Creates a finding for something less than an outage. Its severity is `Advice` if the check
     /// only gives advice, else `Degraded`.
-    pub(super) fn new(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Self {
+    pub(super) fn new(check: Check, text: impl Into<String>, step: impl Into<String>) -> Self {
         let severity = if check.is_advice() {
             Severity::Advice
         } else {
             Severity::Degraded
         };
-        Self::with_severity(check, severity, text, advice)
+        Self::with_severity(check, severity, text, step)
     }
 
     pub(super) fn with_severity(
         check: Check,
         severity: Severity,
         text: impl Into<String>,
-        advice: impl Into<String>,
+        step: impl Into<String>,
     ) -> Self {
         debug_assert!(severity == Severity::Advice || !check.is_advice());
         Self {
@@ -146,11 +144,10 @@ impl Finding {
             severity,
             since: None,
             absent_since: None,
-            warning: None,
             text: text.into(),
             ends_with_since: false,
             effects: Vec::new(),
-            advice: advice.into(),
+            advice: Advice::new(step.into()),
             remedies: Vec::new(),
             brokers: Vec::new(),
             controller: None,
@@ -165,10 +162,10 @@ impl Finding {
         check: Check,
         brokers: Vec<i32>,
         statement: &str,
-        advice: impl Into<String>,
+        step: impl Into<String>,
     ) -> Option<Self> {
         let text = format!("{} {statement}", brokers_have(&brokers));
-        (!brokers.is_empty()).then(|| Self::new(check, text, advice).about_brokers(brokers))
+        (!brokers.is_empty()).then(|| Self::new(check, text, step).about_brokers(brokers))
     }
 
     #[must_use]
@@ -189,6 +186,19 @@ impl Finding {
         self
     }
 
+    #[must_use]
+    pub(super) fn with_warning(mut self, warning: &str) -> Self {
+        self.advice.add_warning(warning);
+        self
+    }
+
+    /// Replaces the next step and the remedies that carry it out, unless that step prevents a loss.
+    pub(super) fn replace_step(&mut self, step: impl Into<String>, remedies: Vec<Remedy>) {
+        if self.advice.replace_step(step) {
+            self.remedies = remedies;
+        }
+    }
+
     /// Sets the effects and their topics, and raises the severity to that of the worst effect.
     pub(super) fn set_effects(&mut self, effects: Vec<Effect>) {
         let severities = effects.iter().map(|effect| Severity::of(effect.condition));
@@ -202,13 +212,12 @@ impl Finding {
     /// Says in the advice that the commands are only the first `covered` of `total` things.
     pub(super) fn admit_partial_commands(&mut self, covered: usize, total: usize, noun: &str) {
         if covered < total && !self.remedies.is_empty() {
-            self.advice = format!(
-                "{}. These commands cover only {} of the {}; `kraftd status --all` prints the \
-                 others too.",
-                self.advice.trim_end_matches(['.', ':']),
+            self.advice.add_note(format!(
+                "These commands cover only {} of the {}; `kraftd status --all` prints the others \
+                 too.",
                 number(covered),
                 count(total, noun)
-            );
+            ));
         }
     }
 

@@ -163,7 +163,7 @@ fn finding_json<'a>(finding: &'a Finding, bootstrap: Bootstrap<'a>) -> Json<'a> 
         "absentSince": finding.absent_since.map(iso_time),
         "text": finding.text,
         "effects": Value::from_iter(effects),
-        "advice": finding.advice,
+        "advice": finding.advice.to_string(),
         "commands": null,
         "actions": BTreeSet::from_iter(actions),
         "brokers": finding.brokers,

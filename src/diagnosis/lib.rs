@@ -31,6 +31,7 @@
 //! | which facts does a check need? | `checks/table.rs` | `needs` |
 //! | which finding comes first? | `diagnosis.rs` | `display_order` |
 //! | what are the severity and the summary? | `diagnosis.rs` | `summarize` |
+//! | which part of an advice can a later rule replace? | `advice.rs` | `replace_step` |
 //! | which findings are shown together? | `entry.rs` | `group_by_node` |
 //! | has the user accepted a finding? | `acceptance.rs` | `accepts` |
 //! | does a problem count as recurring? | `recurrence.rs` | `record_verdict` |
@@ -184,6 +185,7 @@
 
 pub mod acceptance;
 pub mod access;
+mod advice;
 mod applications;
 mod blind_spots;
 pub mod checks;
@@ -210,6 +212,7 @@ mod wording;
 
 pub use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 
+pub use self::advice::Advice;
 pub use self::checks::table::Check;
 pub use self::diagnosis::diagnose;
 pub use self::entry::Entry;

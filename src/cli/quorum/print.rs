@@ -57,7 +57,7 @@ pub(super) fn json(
             "check": finding.check.name(),
             "node": finding.controller,
             "what": finding.text,
-            "advice": finding.advice,
+            "advice": finding.advice.to_string(),
             "commands": Vec::from_iter(finding.commands(at)),
         })
     });
@@ -184,7 +184,7 @@ pub(super) fn text(
     for finding in findings {
         let title = format!("{}:", finding.check);
         out.titled(finding.severity, &title, &finding.text);
-        out.prose(2, &finding.advice);
+        out.prose(2, &finding.advice.to_string());
         for command in finding.commands(at) {
             out.command(4, &command);
         }

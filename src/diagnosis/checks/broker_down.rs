@@ -47,15 +47,19 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
 
         let mut finding = outage_finding(subject, id, text);
         if load.is_some_and(|load| load.leaving_count == load.replica_count()) {
-            finding.advice += " All its replicas are leaving: if it was retired, wait for the \
-                running reassignments.";
+            finding.advice.extend_step(
+                "All its replicas are leaving: if it was retired, wait for the running \
+                 reassignments.",
+            );
         } else if may_be_retired {
             add_retirement_advice(subject, id, lists, &mut finding);
         } else if load.is_none() && !subject.is_starting(id) && !is_voter {
-            finding.advice += " It has no replicas: if it was retired, unregister it; see \
-                docs/guide/brokers.md#remove-a-broker.";
+            finding.advice.extend_step(
+                "It has no replicas: if it was retired, unregister it; see \
+                 docs/guide/brokers.md#remove-a-broker.",
+            );
         } else if let Some(advice) = replacement_advice(subject, id, lists) {
-            finding.advice += &advice;
+            finding.advice.extend_step(advice);
         }
         finding
     };
@@ -108,30 +112,32 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
 /// Builds the finding for a broker that is down, with the advice to bring it back.
 fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     let mut actions = Vec::new();
-    let mut advice = String::new();
-    if let Some((start_count, first_start)) = subject.restart_loop(id) {
-        let first_start = clock(first_start, subject.now);
-        advice += &format!(
-            "It has started {start_count} times since {first_start}: its log says why it exits. "
-        );
+    let restart_loop = subject.restart_loop(id);
+    if restart_loop.is_some() {
         actions.push(Action::Inspect(id));
     }
-
-    advice += &advice_for_process_state(subject, id);
     if subject.is_starting(id) {
         actions.push(Action::WaitFor(id));
     }
     actions.push(Action::StartBroker(id));
 
-    if let Some(obstacle) = obstacle_to_start(subject, id) {
-        advice += &format!(" {obstacle}");
-    }
-
     let check = match subject.image().broker(NodeId(id)) {
         Some(_) => Check::BrokerDown,
         None => Check::BrokerUnregistered,
     };
-    Finding::new(check, text, advice).suggesting(actions)
+    let step = advice_for_process_state(subject, id);
+    let mut finding = Finding::new(check, text, step).suggesting(actions);
+
+    if let Some((start_count, first_start)) = restart_loop {
+        let first_start = clock(first_start, subject.now);
+        finding.advice.add_evidence(format!(
+            "It has started {start_count} times since {first_start}: its log says why it exits."
+        ));
+    }
+    if let Some(obstacle) = obstacle_to_start(subject, id) {
+        finding.advice.extend_step(obstacle);
+    }
+    finding
 }
 
 /// Returns the advice that fits what is known of the broker's process. The advice is to start the
@@ -264,7 +270,7 @@ fn replacement_advice(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
     let is_gone = !subject.is_starting(id) && !subject.refutes(Premise::IsDown(id));
     (is_gone && can_drain(subject, id, lists)).then(|| {
         format!(
-            " Broker {empty_id} has no replicas: if it replaces broker {id}, `kraftd plan --drain \
+            "Broker {empty_id} has no replicas: if it replaces broker {id}, `kraftd plan --drain \
              {id}` plans the reassignment."
         )
     })
@@ -281,14 +287,15 @@ fn add_retirement_advice(
     let can_drain = can_drain(subject, id, lists);
 
     if can_drain {
-        finding.advice +=
-            " If it was retired, the commands below move its replicas to other brokers.";
+        let step = "If it was retired, the commands below move its replicas to other brokers.";
+        finding.advice.extend_step(step);
         finding.remedies.push(Action::Drain(id).into());
     }
     if can_drain && offline_partitions.count > 0 {
-        finding.advice +=
-            &format!(" Offline partitions first need a leader: see {DEAD_BROKER_GUIDE}.");
+        let step = format!("Offline partitions first need a leader: see {DEAD_BROKER_GUIDE}.");
+        finding.advice.extend_step(step);
     } else if !can_drain {
-        finding.advice += &format!(" If it was retired, see {DEAD_BROKER_GUIDE}.");
+        let step = format!("If it was retired, see {DEAD_BROKER_GUIDE}.");
+        finding.advice.extend_step(step);
     }
 }

@@ -44,8 +44,8 @@ fn link_cause_to_problems(subject: &Subject<'_>, findings: &mut [Finding], cause
 
         cause.severity = cause.severity.min(other.severity);
         if cause.check.has_trait(CheckTrait::Explains) && only_guesses_cause(subject, other) {
-            other.advice = format!("Fix the cause ({}) first, then check again.", cause.check);
-            other.remedies = remedies_with_cause(&cause, other);
+            let step = format!("Fix the cause ({}) first, then check again.", cause.check);
+            other.replace_step(step, remedies_with_cause(&cause, other));
         }
     }
     findings[cause_index].severity = cause.severity;
@@ -82,15 +82,19 @@ fn only_guesses_cause(subject: &Subject<'_>, finding: &Finding) -> bool {
 
 /// Describes observations that may explain why a broker or its log directory failed: a nearly full
 /// disk, a flood of producers, or refused requests. Their own findings may have ended with the
-/// failure. Each returned sentence ends with a space.
-pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: bool) -> String {
-    let mut sentences = String::new();
+/// failure.
+pub(super) fn describe_possible_causes(
+    subject: &Subject<'_>,
+    id: i32,
+    is_down: bool,
+) -> Vec<String> {
+    let mut sentences = Vec::new();
     if let Some(disk) = subject.facts.nearly_full_disk(id) {
-        sentences += &format!(
-            "Its disk with {} was {} % full at the last check, so enlarge that volume first. ",
+        sentences.push(format!(
+            "Its disk with {} was {} % full at the last check, so enlarge that volume first.",
             list(&disk.paths),
             disk.percent()
-        );
+        ));
     }
 
     // The other observations explain only the failure of a whole broker.
@@ -106,8 +110,9 @@ pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: 
         ..*subject
     };
     if outages::producer_flood_finding(&subject_at_failure).is_some() {
-        sentences += "Just before the failure, new producers flooded the brokers, which can \
-                      exhaust the heap: stop that application first. ";
+        let text = "Just before the failure, new producers flooded the brokers, which can \
+                    exhaust the heap: stop that application first.";
+        sentences.push(text.to_owned());
     }
 
     // A client that is refused at connection, authentication or authorization has often sent no
@@ -116,14 +121,14 @@ pub(super) fn describe_possible_causes(subject: &Subject<'_>, id: i32, is_down: 
         refusal.attempt.stage <= Stage::Authorization && refusal.first >= fenced_at
     });
     if let Some(refusal) = refusals.max_by_key(|refusal| refusal.count) {
-        sentences += &format!(
+        sentences.push(format!(
             "Until {}, controller {} kept refusing a client at {}: {}. If that client is this \
-             broker, fix that first. ",
+             broker, fix that first.",
             clock(refusal.last, subject.now),
             refusal.controller,
             refusal.attempt.address,
             refusal.attempt.reason.trim_end_matches('.')
-        );
+        ));
     }
     sentences
 }

@@ -15,7 +15,6 @@ use crate::facts::listed::PartitionName;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
-use crate::remedies::Action;
 use crate::wording::noun_with_names;
 
 /// Returns the advice for a `broker-down` finding if that broker is still starting, and a leader
@@ -26,11 +25,8 @@ pub(super) fn advice_for_loading_broker(
 ) -> Option<String> {
     let id = *finding.brokers.first()?;
     let is_awaited = subject.quorum().has_note(NodeId(id), NoteKind::Awaited);
-    // Do not advise waiting for a broker if the same finding advises stopping it.
-    let is_loading =
-        subject.is_starting(id) && !finding.remedies.contains(&Action::StopBroker(id).into());
 
-    (finding.check == Check::BrokerDown && is_awaited && is_loading).then(|| {
+    (finding.check == Check::BrokerDown && is_awaited && subject.is_starting(id)).then(|| {
         format!(
             "Broker {id} may still be loading its partitions: check its log. By default, the \
              election waits for up to 5 minutes, and only while the broker keeps running. Before \
@@ -39,7 +35,7 @@ pub(super) fn advice_for_loading_broker(
     })
 }
 
-/// Returns text to append to the advice, which names the brokers that a replica comparison waits
+/// Returns the sentences that name the brokers that a replica comparison waits
 /// for. Empty if the controller names no broker: it checks only one partition for each awaited
 /// broker, and that partition's wait may just have ended.
 pub(super) fn describe_awaited_brokers(subject: &Subject<'_>) -> String {
@@ -62,7 +58,7 @@ pub(super) fn describe_awaited_brokers(subject: &Subject<'_>) -> String {
     }
 
     format!(
-        " The controller waits {wait_description}. {COMPARE_MS}=0 ends the wait, and loses the \
+        "The controller waits {wait_description}. {COMPARE_MS}=0 ends the wait, and loses the \
          messages that only an awaited broker has: see docs/guide/power-cut.md#end-the-wait."
     )
 }

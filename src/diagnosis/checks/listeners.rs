@@ -49,7 +49,7 @@ pub(crate) fn add_findings(
                 && !acceptance.accepts(finding, subject.now)
         };
         match findings.iter_mut().find(explains_failure) {
-            Some(finding) => finding.advice += &format!(" {}", describe_failure(&[id], reason)),
+            Some(finding) => finding.advice.add_note(describe_failure(&[id], reason)),
             None => failures_by_step.entry(step).or_default().push((id, reason)),
         }
     }

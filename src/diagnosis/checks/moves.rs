@@ -213,12 +213,11 @@ fn stuck_reassignments_finding(subject: &Subject<'_>, stuck: &PartitionList) -> 
     if is_partial {
         finding.admit_partial_commands(covered, stuck.count, "partition");
     } else if (1..stuck.count).contains(&covered) {
-        finding.advice = format!(
+        finding.advice.set_precaution(format!(
             "The commands leave out {} without an original replica in sync, where cancelling can \
-             lose messages. {}",
-            count(stuck.count - covered, "partition"),
-            finding.advice
-        );
+             lose messages.",
+            count(stuck.count - covered, "partition")
+        ));
     }
     Some(finding)
 }

@@ -165,7 +165,7 @@ pub fn findings_to_report(
         check: finding.check.name().to_owned(),
         severity: finding.severity.key().to_owned(),
         text: finding.text,
-        advice: finding.advice,
+        advice: finding.advice.to_string(),
     }))
 }
 

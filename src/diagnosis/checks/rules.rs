@@ -134,15 +134,17 @@ fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     let comparisons = subject
         .notes(NoteKind::ComparedOnHold)
         .filter(|note| brokers.contains(&note.broker.0));
-    let example_sentences =
-        String::from_iter(comparisons.map(|note| format!("One example is {}. ", note.note)));
-    let advice = format!(
-        "{example_sentences}Bring the old disk back, or elect another replica with `kraftd \
-         elect`. Do not enable unclean elections: the empty replica could become leader. If the \
-         new disk is a copy of the old one, or you keep both, see \
-         docs/guide/emergencies.md#a-disk-was-replaced."
+    let examples = Vec::from_iter(comparisons.map(|note| format!("One example is {}.", note.note)));
+
+    let step = "Bring the old disk back, or elect another replica with `kraftd elect`.";
+    let mut finding = Finding::for_brokers(Check::DiskReplaced, brokers, statement, step)?
+        .with_warning("Do not enable unclean elections: the empty replica could become leader.");
+    finding.advice.add_evidence(examples.join(" "));
+    finding.advice.add_note(
+        "If the new disk is a copy of the old one, or you keep both, see \
+         docs/guide/emergencies.md#a-disk-was-replaced.",
     );
-    Finding::for_brokers(Check::DiskReplaced, brokers, statement, advice)
+    Some(finding)
 }
 
 /// Reports brokers on which the controller may not recognize a replaced disk, because some replicas

@@ -34,13 +34,19 @@ pub(crate) fn finding(image: &Image, note: &BrokerNote) -> Finding {
     };
 
     let text = format!("A second process has the node.id of broker {id}{address_text}.");
-    let advice = format!(
+    let step = format!(
         "Keep broker {id} running: if it stops, the second process would get the id without the \
-         data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION. Do not format \
-         the directories of that process: if it has run as broker {id} before, they may hold the \
-         only copy of some messages. This finding stays for half a minute after its last attempt."
+         data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION."
     );
-    Finding::new(Check::SecondProcess, text, advice).about_brokers(vec![id.0])
+
+    let mut finding = Finding::new(Check::SecondProcess, text, step).about_brokers(vec![id.0]);
+    finding.advice.add_warning(format!(
+        "Do not format the directories of that process: if it has run as broker {id} before, they \
+         may hold the only copy of some messages."
+    ));
+    let note = "This finding stays for half a minute after its last attempt.";
+    finding.advice.add_note(note);
+    finding
 }
 
 /// Adds a finding for each second process with a broker's id. Unless that process may have the
@@ -51,10 +57,11 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
         let id = note.broker.0;
         let mut new_finding = finding(subject.image(), note);
         if refused_process_may_have_data(subject.quorum(), note) {
-            new_finding.advice = format!(
+            let step = format!(
                 "The registered process runs on a new disk, so the refused process may have the \
                  old disk of broker {id}. Keep its directories, and see the finding about the disk."
             );
+            new_finding.replace_step(step, Vec::new());
             findings.push(new_finding);
             continue;
         }
@@ -65,9 +72,9 @@ pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
         {
             new_finding.severity = new_finding.severity.min(broker_finding.severity);
             if broker_finding.check.has_trait(CheckTrait::Restarts) {
-                broker_finding.remedies.clear();
-                broker_finding.advice =
+                let step =
                     format!("First stop the second process with node.id {id}, then check again.");
+                broker_finding.replace_step(step, Vec::new());
             }
         }
         findings.push(new_finding);

@@ -96,8 +96,9 @@ fn finding_with_evidence(subject: &Subject<'_>, cause: Cause, lists: &ListsByCon
     add_follower_progress(subject, &mut finding, cause, lists);
 
     if let Cause::BrokerDown(id) | Cause::DirectoryOffline(id) = cause {
-        let possible_causes = describe_possible_causes(subject, id, cause == Cause::BrokerDown(id));
-        finding.advice.insert_str(0, &possible_causes);
+        for text in describe_possible_causes(subject, id, cause == Cause::BrokerDown(id)) {
+            finding.advice.add_evidence(text);
+        }
     }
 
     warn_of_empty_disk(subject, &mut finding, &lists[Condition::Offline as usize]);
@@ -116,7 +117,7 @@ fn add_election_advice(
         .partitions(offline_partitions)
         .find_map(|partition| awaited_held_broker(subject, partition));
     if let Some(id) = held_broker {
-        finding.advice += &format!(" {}", held_broker_wait_text(id));
+        finding.advice.extend_step(held_broker_wait_text(id));
     }
 
     let (compared_partitions, other_partitions): (Vec<_>, Vec<_>) = subject
@@ -127,15 +128,15 @@ fn add_election_advice(
     if !compared_partitions.is_empty()
         && let Some(note) = subject.notes(NoteKind::Comparing).next()
     {
-        if let Some(advice) = comparisons::advice_for_loading_broker(subject, finding) {
-            finding.advice = advice;
+        if let Some(step) = comparisons::advice_for_loading_broker(subject, finding) {
+            finding.advice.replace_step(step);
         }
-        finding.advice += &format!(
-            " The controller is comparing the replicas' logs, and will then elect a leader. For \
-             {}.",
+        finding.advice.extend_step(format!(
+            "The controller is comparing the replicas' logs, and will then elect a leader. For {}.",
             note.note
-        );
-        finding.advice += &comparisons::describe_awaited_brokers(subject);
+        ));
+        let awaited_brokers = comparisons::describe_awaited_brokers(subject);
+        finding.advice.extend_step(awaited_brokers);
         finding.remedies.push(Action::AwaitComparison.into());
     }
 
@@ -151,8 +152,10 @@ fn add_election_advice(
     // the user asked about one topic, the command is printed with each partition instead.
     if can_elect && !matches!(subject.scope, Scope::Topic(_)) && !*has_elect_command {
         *has_elect_command = true;
-        finding.advice += " `kraftd elect` shows the best running replica of each offline \
-                           partition; as a last resort, add --execute.";
+        finding.advice.extend_step(
+            "`kraftd elect` shows the best running replica of each offline partition; as a last \
+             resort, add --execute.",
+        );
         finding.remedies.push(Action::CompareReplicas.into());
     }
 }
@@ -160,8 +163,9 @@ fn add_election_advice(
 const COMPARISON_WAIT_ADVICE: &str = "The election waits up to a minute after a broker starts, or \
     up to 5 minutes while a broker loads its logs. kraftd.election.compare.ms sets another limit.";
 const REPLACED_DISK_ADVICE: &str = "Such a replica is refilled from its leader. An offline \
-    partition needs the old disk or `kraftd elect`: do not enable unclean elections. See \
-    docs/guide/emergencies.md#a-disk-was-replaced.";
+    partition needs the old disk or `kraftd elect`.";
+const REPLACED_DISK_WARNING: &str =
+    "Do not enable unclean elections: see docs/guide/emergencies.md#a-disk-was-replaced.";
 
 /// Builds the finding for a cause of unhealthy partitions, without measurements or partition lists.
 /// `lists` has the affected partitions, by condition.
@@ -172,9 +176,11 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
     let awaits_held_broker =
         offline_partitions().all(|partition| awaited_held_broker(subject, partition).is_some());
 
+    let mut warning = None;
     let (check, broker, statement, advice) = match cause {
         Cause::BrokerDown(id) => return broker_down::finding(subject, id, lists),
         Cause::DirectoryOffline(id) if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) => {
+            warning = Some(REPLACED_DISK_WARNING);
             (
                 Check::DirectoryOffline,
                 Some(id),
@@ -245,11 +251,15 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
         "{statement}{}.",
         Since::to_message_suffix(since, subject.now)
     );
-    Finding {
+    let finding = Finding {
         since,
         ends_with_since: true,
         brokers: Vec::from_iter(broker),
         ..Finding::new(check, text, advice).suggesting(actions_for_cause(subject, cause, lists))
+    };
+    match warning {
+        Some(warning) => finding.with_warning(warning),
+        None => finding,
     }
 }
 
@@ -300,11 +310,11 @@ fn add_follower_progress(
 
     if !measurements.is_empty() && measurements.iter().all(|progress| progress.is_stuck) {
         let leaders = list(example_leaders_except(subject, lists, -1));
-        finding.advice = format!(
+        finding.advice.replace_step(format!(
             "Look for ReplicaFetcher errors in the follower's log. Check its disk, and its \
              connections to the leaders ({leaders}): their advertised.listeners, the certificates \
              and the credentials."
-        );
+        ));
         finding
             .remedies
             .retain(|remedy| !matches!(remedy.action, Action::WaitFor(_)));
@@ -313,12 +323,10 @@ fn add_follower_progress(
         }
     }
 
-    let progress_text = String::from_iter(
-        measurements
-            .into_iter()
-            .map(|measurement| progress::describe_progress(measurement) + " "),
-    );
-    finding.advice.insert_str(0, &progress_text);
+    for measurement in measurements {
+        let text = progress::describe_progress(measurement);
+        finding.advice.add_evidence(text);
+    }
 
     if !is_reassignment {
         suggest_throttle_removal(subject, finding, lists);
@@ -391,7 +399,8 @@ fn suggest_throttle_removal(
             moves::leftover_throttle_finding(subject, &INTER_BROKER_THROTTLE_KEYS)
         && !throttle_finding.remedies.is_empty()
     {
-        finding.advice += " First remove the replication throttle, which no reassignment needs:";
+        let step = "First remove the replication throttle, which no reassignment needs:";
+        finding.advice.extend_step(step);
         finding.remedies.splice(..0, throttle_finding.remedies);
     }
 }
@@ -418,18 +427,19 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Pa
 
     if replicated_partitions().any(|state| would_lead_with_empty_replica(subject, state, id)) {
         finding.remedies = vec![Action::StopBroker(id).into()];
-        finding.advice = format!("Stop broker {id} now: it is starting without a log directory.");
+        let step = format!("Stop broker {id} now: it is starting without a log directory.");
+        finding.advice.insist_on_step(step);
     }
-    finding.advice += if subject
-        .quorum()
-        .leader_has_protection(Protection::ReplacedDisks)
-    {
-        " If its data is lost, first elect another replica: on a new disk, this broker is elected \
+
+    let quorum = subject.quorum();
+    let warning = if quorum.leader_has_protection(Protection::ReplacedDisks) {
+        "If its data is lost, first elect another replica: on a new disk, this broker is elected \
          only where unclean elections are enabled."
     } else {
-        " If its data is lost, first elect another replica: on a new disk, this broker can be \
+        "If its data is lost, first elect another replica: on a new disk, this broker can be \
          elected and erase the other replicas."
     };
+    finding.advice.add_warning(warning);
 }
 
 /// Returns a text such as ` (1 in sync, 2 needed)` if all partitions in the list have the same ISR
@@ -484,13 +494,14 @@ fn add_affected_partitions(subject: &Subject<'_>, finding: &mut Finding, lists: 
     // Following the advice for an offline partition can lead to an unclean election. For the topic
     // of a group or transaction coordinator, say what such an election can lose.
     for (topic, _) in lists[Condition::Offline as usize].coordinator_topics() {
-        finding.advice += &format!(" {}", topic.election_warning());
+        finding.advice.add_warning(topic.election_warning());
     }
 
     let first_offline = lists[Condition::Offline as usize].names().next();
     if let (Some(name), Scope::Cluster | Scope::Broker(_)) = (first_offline, subject.scope) {
         let topic = word(&name.topic);
-        finding.advice += &format!(" `kraftd status --topic {topic}` lists all fixes.");
+        let note = format!("`kraftd status --topic {topic}` lists all fixes.");
+        finding.advice.add_note(note);
     }
 }
 

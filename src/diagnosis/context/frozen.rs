@@ -171,19 +171,10 @@ fn needs_active_controller(remedy: &Remedy) -> bool {
 /// broker could not finish its start.
 pub(super) fn put_quorum_first_in_advice(finding: &mut Finding) {
     if finding.remedies.iter().any(needs_active_controller) {
-        // Keep advice to stop a broker that would erase other replicas: that stop must happen
-        // before the quorum returns.
-        let is_stop = |remedy: &Remedy| matches!(remedy.action, Action::StopBroker(_));
-        let is_protective_stop =
-            |remedy: &Remedy| is_stop(remedy) && !needs_active_controller(remedy);
-        if !finding.remedies.iter().any(is_protective_stop) {
-            finding.advice = format!("{RESTORE_QUORUM_ADVICE} Then run `kraftd status` again.");
-            finding.remedies.clear();
-        }
+        let step = format!("{RESTORE_QUORUM_ADVICE} Then run `kraftd status` again.");
+        finding.replace_step(step, Vec::new());
     } else if finding.is_problem() && finding.check.has_trait(CheckTrait::Restarts) {
-        finding
-            .advice
-            .insert_str(0, &format!("{RESTORE_QUORUM_ADVICE} "));
+        finding.advice.precede_step(RESTORE_QUORUM_ADVICE);
     }
 }
 

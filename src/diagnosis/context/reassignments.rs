@@ -224,10 +224,9 @@ fn add_throttle_as_cause(finding: &mut Finding, rate: u64) {
          that has just joined the ISR.",
         number(rate)
     );
-    finding.advice = format!(
+    finding.advice.precede_step(
         "Raise the throttle above the rate at which producers write, or remove it once the \
-         reassignment has ended. If the problem remains: {}",
-        finding.advice
+         reassignment has ended. If the problem remains:",
     );
 }
 
@@ -257,10 +256,10 @@ fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &Diagnosi
     let followers = noun_with_names("broker", &diagnosis.peers);
     finding.text =
         format!("New messages of broker {id} do not reach its followers in time ({followers}).");
-    finding.advice = format!(
+    let step = format!(
         "Check the connections from the other brokers to the advertised.listeners of broker {id}."
     );
-    finding.remedies = vec![Action::Inspect(id.0).into()];
+    finding.replace_step(step, vec![Action::Inspect(id.0).into()]);
 }
 
 /// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
@@ -326,9 +325,7 @@ fn add_load_as_cause(
         advice += " `kraftd status --all` prints the commands for all partitions.";
     }
 
-    finding.advice = format!(
-        "{advice} If the problem outlasts the load: {}",
-        finding.advice
-    );
+    let step = format!("{advice} If the problem outlasts the load:");
+    finding.advice.precede_step(step);
     finding.remedies.splice(..0, remedies);
 }

@@ -226,7 +226,10 @@ pub(super) fn second_process_objection(
         .filter(|note| note.kind() == NoteKind::SecondProcess && nodes.contains(&note.broker.0))
         .find(|note| !second_process::refused_process_may_have_data(evidence.quorum(), note))?;
     let finding = second_process::finding(evidence.image, note);
-    Some(Objection::no(vec![finding.text, finding.advice]))
+    Some(Objection::no(vec![
+        finding.text,
+        finding.advice.to_string(),
+    ]))
 }
 
 /// Answers no if nodes that are to leave permanently still have replicas.
@@ -294,7 +297,7 @@ pub(super) fn voter_list_objection(
         is_final: true,
         lines: vec![
             format!("The next leader may cut a broker off. {}", finding.text),
-            finding.advice,
+            finding.advice.to_string(),
         ],
     })
 }

@@ -50,7 +50,10 @@ fn advice_that_lowers_durability_has_its_cost() {
         ("no-restart", remedies::LOWER_MIN_ISR_WARNING),
         ("uneven-replicas", remedies::FEWER_REPLICAS_WARNING),
     ] {
-        assert!(cluster.finding(check).advice.ends_with(cost), "{check}");
+        assert!(
+            cluster.finding(check).advice.to_string().ends_with(cost),
+            "{check}"
+        );
     }
 }
 
@@ -128,7 +131,13 @@ fn unclean_election_counts_the_config_of_the_active_controller() {
 #[test]
 fn unclean_election_names_the_early_fencing_only_where_it_is_on() {
     let key = kraftd_core::keys::CRASH_DETECTION;
-    let names_key = |cluster: &Cluster| cluster.finding("unclean-election").advice.contains(key);
+    let names_key = |cluster: &Cluster| {
+        cluster
+            .finding("unclean-election")
+            .advice
+            .to_string()
+            .contains(key)
+    };
     let mut cluster = Cluster::new("--");
     cluster.topic("t", &[&[1, 2]]);
     cluster.set(configs::TOPIC, "t", UNCLEAN_ELECTION_CONFIG, "true");

@@ -58,10 +58,12 @@ fn outage_and_election_name_the_applications_even_if_the_lists_are_cut() {
             let verdict = cluster.verdict(scope);
             let counted = format!("1 partition of {topic}");
             assert_has(&verdict.summary, &[&counted, applications]);
-            assert_has(&verdict.findings[0].advice, &[content, section]);
+            assert_has(&verdict.findings[0].advice.to_string(), &[content, section]);
         }
         let other = cluster.verdict(Scope::Topic("t0"));
-        assert!(!other.summary.contains(topic) && !other.findings[0].advice.contains(topic));
+        assert!(
+            !other.summary.contains(topic) && !other.findings[0].advice.to_string().contains(topic)
+        );
 
         let subject = cluster.subject(Scope::Cluster);
         let offline = cluster.image.partitions_without_leader();
@@ -91,7 +93,10 @@ fn outage_and_election_name_the_applications_even_if_the_lists_are_cut() {
                 change.leader_recovery_state = 1;
             });
         }
-        let advice = cluster.finding("recent-unclean-election").advice;
+        let advice = cluster
+            .finding("recent-unclean-election")
+            .advice
+            .to_string();
         assert_has(&advice, &[topic, content, section]);
     }
 }
@@ -110,6 +115,6 @@ fn minimum_isr_stops_applications_and_under_replication_does_not() {
         let found = cluster.finding("broker-down");
         assert_has(&found.effects[1].text, &[applications, "cannot"]);
         assert_has(&found.effects[1].count_text, &[applications, "cannot"]);
-        assert!(!found.advice.contains(section));
+        assert!(!found.advice.to_string().contains(section));
     }
 }

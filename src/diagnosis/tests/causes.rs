@@ -51,7 +51,7 @@ fn failed_addresses_are_a_problem_unless_all_fail_as_behind_a_tunnel() {
             (found.severity, found.brokers),
             (severity, Vec::from_iter(1..=failing))
         );
-        assert!(found.text.ends_with("b1:9092: no.") && found.advice.contains(words));
+        assert!(found.text.ends_with("b1:9092: no.") && found.advice.to_string().contains(words));
     }
 }
 
@@ -78,7 +78,8 @@ fn brokers_that_fail_alike_point_to_what_they_share() {
         cluster
             .finding("followers-lagging")
             .advice
-            .starts_with("Fix the cause")
+            .to_string()
+            .ends_with("Fix the cause (replication-broken) first, then check again.")
     );
 }
 
@@ -106,7 +107,10 @@ fn disk_is_replaced_only_if_the_broker_reports_its_failure() {
         (Some(1), "no failed"),
     ] {
         cluster.broker(1).directory_count = described;
-        assert!(cluster.first().advice.contains(words), "{described:?}");
+        assert!(
+            cluster.first().advice.to_string().contains(words),
+            "{described:?}"
+        );
     }
 }
 
@@ -128,6 +132,7 @@ fn flood_stays_the_possible_cause_of_a_death() {
         cluster
             .finding("broker-down")
             .advice
+            .to_string()
             .contains("new producers flooded")
     );
 }

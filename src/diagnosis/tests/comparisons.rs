@@ -127,7 +127,12 @@ fn wait_names_its_brokers_and_its_end() {
         broker: NodeId(1),
         note,
     });
-    let advice = cluster.verdict(Scope::Cluster).findings.remove(0).advice;
+    let advice = cluster
+        .verdict(Scope::Cluster)
+        .findings
+        .remove(0)
+        .advice
+        .to_string();
     let words = "for a response from broker 2, and for the start of broker 3. kraftd.election";
     assert!(advice.contains(words), "{advice}");
 }

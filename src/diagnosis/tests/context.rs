@@ -125,7 +125,12 @@ fn without_a_leader_the_port_shows_what_clients_notice() {
             "1 partition takes no acks=all writes while this follower is down: t-1."
         ]
     );
-    assert!(found.advice.starts_with("Restore the quorum first"));
+    assert!(
+        found
+            .advice
+            .to_string()
+            .starts_with("Restore the quorum first")
+    );
     assert!(cluster.try_finding(Check::ListenerUnreachable).is_none());
 
     // The next leader will fence it.
@@ -153,7 +158,11 @@ fn without_a_leader_no_advice_waits_for_the_controller() {
     assert_eq!(waits(&cluster), 0);
     let down = cluster.try_finding(Check::BrokerDown).unwrap();
     assert_eq!(down.remedies, []);
-    assert!(down.advice.starts_with("Restore the quorum first"));
+    assert!(
+        down.advice
+            .to_string()
+            .starts_with("Restore the quorum first")
+    );
 }
 
 #[test]
@@ -161,9 +170,21 @@ fn start_of_a_broker_has_a_time_limit() {
     let mut cluster = Cluster::settled();
     cluster.register(4, '-', 29);
     cluster.wait(299);
-    assert!(cluster.finding("broker-down").advice.starts_with("Wait"));
+    assert!(
+        cluster
+            .finding("broker-down")
+            .advice
+            .to_string()
+            .starts_with("Wait")
+    );
     cluster.wait(1);
-    assert!(cluster.finding("broker-down").advice.starts_with("Read"));
+    assert!(
+        cluster
+            .finding("broker-down")
+            .advice
+            .to_string()
+            .starts_with("Read")
+    );
 }
 
 #[test]

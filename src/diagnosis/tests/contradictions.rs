@@ -143,5 +143,9 @@ fn acl_without_a_principal_type_is_a_problem_of_its_topics() {
         "{found:?}"
     );
     let command = "--remove --force --topic 'orders ' --resource-pattern-type prefixed";
-    assert!(found.advice.contains(command), "{}", found.advice);
+    assert!(
+        found.advice.to_string().contains(command),
+        "{}",
+        found.advice
+    );
 }

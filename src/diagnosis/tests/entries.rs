@@ -42,8 +42,8 @@ fn specific_cause_replaces_the_advice_for_a_symptom_of_the_same_node() {
 fn combined_node_leads_with_its_broker_and_keeps_the_warning_for_its_voter() {
     let voter = Finding {
         controller: Some(3),
-        warning: Some("Read its log first."),
         ..Finding::with_severity(Check::Unreachable, Severity::Critical, "", "")
+            .with_warning("Read its log first.")
     };
     let broker = Finding {
         brokers: vec![3],
@@ -96,7 +96,11 @@ fn fenced_broker_is_to_be_started_only_if_its_port_refuses() {
         cluster.facts.brokers = report::decode(&reported);
 
         let found = cluster.finding("broker-down");
-        assert!(found.advice.starts_with(advice), "{}", found.advice);
+        assert!(
+            found.advice.to_string().starts_with(advice),
+            "{}",
+            found.advice
+        );
         assert_eq!(found.remedies[0].action.name(), action);
     }
 }
@@ -104,8 +108,13 @@ fn fenced_broker_is_to_be_started_only_if_its_port_refuses() {
 #[test]
 fn combined_node_is_offered_for_unregistering_only_after_minutes() {
     let mut cluster = Cluster::new("--");
-    let is_offered =
-        |cluster: &Cluster| cluster.finding("broker-down").advice.contains("unregister");
+    let is_offered = |cluster: &Cluster| {
+        cluster
+            .finding("broker-down")
+            .advice
+            .to_string()
+            .contains("unregister")
+    };
     cluster.facts.quorum.voters = vec![member(2, 0)];
 
     cluster.change_broker(2, 1, 0);

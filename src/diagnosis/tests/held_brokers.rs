@@ -30,11 +30,23 @@ fn wait_for_a_held_broker_is_explained_and_no_election_is_advised() {
         change.leader = -1;
         change.isr = Some(vec![2]);
     });
-    assert!(cluster.finding("no-candidate").advice.contains(reason));
+    assert!(
+        cluster
+            .finding("no-candidate")
+            .advice
+            .to_string()
+            .contains(reason)
+    );
     assert_eq!(cluster.commands("no-candidate"), [""; 0]);
     assert!(cluster.explained("t")[0].contains(reason));
 
     cluster.change_broker(2, 1, 0);
-    assert!(cluster.finding("broker-down").advice.contains(reason));
+    assert!(
+        cluster
+            .finding("broker-down")
+            .advice
+            .to_string()
+            .contains(reason)
+    );
     assert_eq!(cluster.commands("broker-down"), [""; 0]);
 }

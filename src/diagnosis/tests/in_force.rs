@@ -123,7 +123,7 @@ impl Watch {
     }
 
     fn advice(&self) -> String {
-        self.cluster.finding(DIVERGED).advice
+        self.cluster.finding(DIVERGED).advice.to_string()
     }
 
     /// Returns whether the finding has appeared in that time. The facts pass the leader's report.

@@ -63,12 +63,17 @@ fn cancellation_covers_all_stuck_reassignments_or_says_how_many() {
     let few = with_stuck_reassignments(5);
     let finding = few.finding("reassignment-stuck");
     assert_eq!(few.partitions_in_commands(&finding), [5]);
-    assert!(finding.advice.ends_with("or cancel the reassignment:"));
+    assert!(
+        finding
+            .advice
+            .to_string()
+            .ends_with("or cancel the reassignment:")
+    );
 
     let many = with_stuck_reassignments(1_001);
     let finding = many.finding("reassignment-stuck");
     assert_eq!(many.partitions_in_commands(&finding), [5]);
-    assert!(finding.advice.ends_with(
+    assert!(finding.advice.to_string().ends_with(
         "or cancel the reassignment. These commands cover only 5 of the 1,001 partitions; `kraftd \
          status --all` prints the others too."
     ));
@@ -78,7 +83,12 @@ fn cancellation_covers_all_stuck_reassignments_or_says_how_many() {
     let commands = whole.commands(remedies::Bootstrap::from_metadata(&many.image));
     let of_second_file = commands.filter(|command| command.contains("kraftd-cancel-2.json"));
     assert_eq!((of_second_file.count(), whole.partitions.len()), (2, 1_001));
-    assert!(whole.advice.ends_with("or cancel the reassignment:"));
+    assert!(
+        whole
+            .advice
+            .to_string()
+            .ends_with("or cancel the reassignment:")
+    );
 }
 
 #[test]
@@ -89,7 +99,11 @@ fn cancellation_names_the_reassignments_that_it_must_leave_out() {
     let finding = cluster.finding("reassignment-stuck");
     assert_eq!(cluster.partitions_in_commands(&finding), [1]);
     let start = "The commands leave out 1 partition without an original replica in sync";
-    assert!(finding.advice.starts_with(start), "{}", finding.advice);
+    assert!(
+        finding.advice.to_string().starts_with(start),
+        "{}",
+        finding.advice
+    );
 }
 
 #[test]
@@ -106,10 +120,13 @@ fn commands_for_some_topics_or_brokers_say_so() {
         ("unclean-election", "5 of the 6 topics"),
         ("broker-throttle", "5 of the 6 running brokers"),
     ] {
-        assert!(cluster.finding(check).advice.contains(things), "{check}");
+        assert!(
+            cluster.finding(check).advice.to_string().contains(things),
+            "{check}"
+        );
         let whole = cluster.whole_finding(check);
         assert_eq!(whole.remedies.len(), 6);
-        assert!(!whole.advice.contains("cover only"));
+        assert!(!whole.advice.to_string().contains("cover only"));
     }
 }
 

@@ -325,11 +325,11 @@ fn transaction_is_not_aborted_while_its_coordinator_cannot_write() {
         .entry(1)
         .or_default()
         .hanging_transactions = Fact::Known(vec![stall]);
-    let advice = cluster.finding("transaction-hanging").advice;
+    let advice = cluster.finding("transaction-hanging").advice.to_string();
     assert!(advice.contains("Abort it only after"), "{advice}");
 
     cluster.take_offline(TRANSACTIONS, &[2], 2);
-    let advice = cluster.finding("transaction-hanging").advice;
+    let advice = cluster.finding("transaction-hanging").advice.to_string();
     assert!(
         advice.contains("Do not abort the transaction yet"),
         "{advice}"

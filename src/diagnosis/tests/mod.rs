@@ -234,7 +234,12 @@ impl Cluster {
         let subject = self.subject(scope);
         let verdict = diagnose(&subject, &Default::default());
         self.assert_vanished_findings_are_unchecked(scope, &verdict);
-        assert!(verdict.findings.iter().all(|it| !it.advice.is_empty()));
+        assert!(
+            verdict
+                .findings
+                .iter()
+                .all(|it| !it.advice.to_string().is_empty())
+        );
         verdict
     }
 

@@ -35,7 +35,7 @@ fn second_process_comes_first_and_withholds_the_restart() {
     });
     let restarts = |cluster: &Cluster| {
         let texts = [
-            cluster.finding("directory-offline").advice,
+            cluster.finding("directory-offline").advice.to_string(),
             cluster.explained("t").concat(),
         ];
         texts.map(|text| text.contains("restart"))
@@ -57,7 +57,7 @@ fn empty_process_that_has_won_the_id_may_stop() {
     claim(&mut cluster, "b1:9092");
     let new_disk = BrokerNote::plain(NodeId(1), NoteKind::NewDisk, "");
     cluster.facts.quorum.broker_notes.push(new_disk);
-    let advice = cluster.finding("second-process").advice;
+    let advice = cluster.finding("second-process").advice.to_string();
     assert!(advice.contains("may have the old disk"), "{advice}");
     assert_eq!(cluster.brief(question(&[1])), "yes []");
 }

@@ -83,7 +83,12 @@ fn stall_on_every_broker_keeps_the_leaders_to_inspect() {
     let verdict = cluster.verdict(Scope::Cluster);
     let mut problems = verdict.problems();
     let of_healthy_broker = problems.find(|it| it.brokers == [1]).unwrap();
-    assert!(of_healthy_broker.advice.contains("replication-broken"));
+    assert!(
+        of_healthy_broker
+            .advice
+            .to_string()
+            .contains("replication-broken")
+    );
     let inspections = [1, 2, 3].map(|id| Action::Inspect(id).into());
     assert_eq!(of_healthy_broker.remedies, inspections);
 }
@@ -96,7 +101,7 @@ fn hung_broker_is_neither_awaited_nor_started() {
     cluster.isr("c", &[3, 2]);
     assert_eq!(cluster.cure(), "a-0 stop-broker");
     assert!(!cluster.explained("b").concat().contains("Wait"));
-    let says = |it: &Cluster, words| it.finding("broker-sick").advice.contains(words);
+    let says = |it: &Cluster, words| it.finding("broker-sick").advice.to_string().contains(words);
     assert!(says(&cluster, "SIGKILL") && says(&cluster, "action=failover"));
     cluster.set(configs::BROKER, "", SICK_ACTION, "failover");
     assert!(says(&cluster, "has not acted"));
@@ -154,6 +159,7 @@ fn stop_is_no_cure_if_the_other_replicas_may_lack_messages() {
             !cluster
                 .finding("broker-sick")
                 .advice
+                .to_string()
                 .contains("Stop broker")
         );
     }

@@ -167,7 +167,7 @@ fn last_replica_in_sync_must_not_return_on_an_empty_disk() {
     cluster.topic("t", &[&[1, 2]]);
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
-    let advice = |cluster: &Cluster| cluster.finding("broker-down").advice;
+    let advice = |cluster: &Cluster| cluster.finding("broker-down").advice.to_string();
     assert!(advice(&cluster).contains("on a new disk, this broker can be elected and erase"));
     cluster.register(1, '-', 29);
     assert!(cluster.explained("t")[3].starts_with("Wait until broker 1"));
@@ -272,14 +272,23 @@ fn crash_loop_and_notes_of_the_leader_are_findings() {
     cluster.change_broker(3, 1, 0);
     let down = cluster.verdict(Scope::Cluster).findings.remove(0);
     assert!(
-        down.advice.starts_with("It has started 4 times"),
+        down.advice
+            .to_string()
+            .starts_with("It has started 4 times"),
         "{down:?}"
     );
 }
 
 #[test]
 fn dead_broker_names_what_has_taken_its_place() {
-    let advice = |cluster: &Cluster| cluster.verdict(Scope::Cluster).findings.remove(0).advice;
+    let advice = |cluster: &Cluster| {
+        cluster
+            .verdict(Scope::Cluster)
+            .findings
+            .remove(0)
+            .advice
+            .to_string()
+    };
     let mut cluster = Cluster::new("--");
     cluster.topic("t", &[&[1, 2]]);
     cluster.isr("t", &[1]);
@@ -417,7 +426,7 @@ fn drain_is_printed_only_if_it_moves_a_replica() {
     cluster.change_broker(2, 1, 0);
     cluster.wait(3_600);
     let expect = |cluster: &Cluster, commands: usize, text: &str| {
-        let advice = cluster.finding("broker-down").advice;
+        let advice = cluster.finding("broker-down").advice.to_string();
         assert!(advice.contains(text), "{advice}");
         assert_eq!(cluster.commands("broker-down").len(), commands);
     };

@@ -56,7 +56,7 @@ fn advice_when_fenced(mut cluster: Cluster, line: &str) -> String {
         .controllers_property_if_cut_off = Some(line.to_owned());
 
     assert!(!cluster.checks().contains(&CHECK));
-    cluster.finding("broker-cut-off").advice
+    cluster.finding("broker-cut-off").advice.to_string()
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn drain_of_a_fenced_broker_is_named_if_an_empty_broker_can_replace_it() {
     for (racks, is_named) in [("abcc", true), ("abc", false), ("abca", false)] {
         let mut cluster = cluster(racks);
         cluster.lose_broker_3();
-        let advice = cluster.finding("broker-down").advice;
+        let advice = cluster.finding("broker-down").advice.to_string();
         assert_eq!(advice.contains(drain), is_named, "{racks}: {advice}");
         assert_eq!(cluster.commands("broker-down"), [""; 0]);
     }
@@ -78,7 +78,7 @@ fn drained_broker_that_is_down_can_be_unregistered() {
     cluster.topic("t", &[&[1, 2, 4]]);
     cluster.lose_broker_3();
 
-    let advice = cluster.finding("broker-down").advice;
+    let advice = cluster.finding("broker-down").advice.to_string();
     assert!(
         advice.contains("if it was retired, unregister it"),
         "{advice}"
@@ -92,9 +92,9 @@ fn running_drain_is_neither_finished_nor_missing() {
     cluster.lose_broker_3();
     cluster.move_from_3_to_4();
 
-    let advice = cluster.finding("broker-down").advice;
+    let advice = cluster.finding("broker-down").advice.to_string();
     assert!(advice.contains("All its replicas are leaving"), "{advice}");
-    let advice = cluster.finding("reassigning").advice;
+    let advice = cluster.finding("reassigning").advice.to_string();
     assert!(advice.ends_with("with kafka-configs.sh."), "{advice}");
 
     let unfinished = "1 partition (t-0) must still finish a running reassignment";
@@ -159,7 +159,13 @@ fn partitions_that_share_a_rack_are_named_and_repaired_with_one_copy() {
         assert!(finding.text.ends_with(": t. They include t-3."));
         assert_eq!(finding.partitions.len(), 1);
     }
-    assert!(cluster.finding("rack-spread").advice.contains("--balance"));
+    assert!(
+        cluster
+            .finding("rack-spread")
+            .advice
+            .to_string()
+            .contains("--balance")
+    );
     assert_eq!(cluster.planned(Goal::Balance), [[2, 4, 6]]);
 }
 
@@ -169,7 +175,13 @@ fn balance_is_not_advised_for_a_rack_without_a_running_broker() {
     cluster.topic("t", &[&[1, 2, 3]]);
     cluster.change_broker(4, 1, 0);
 
-    assert!(!cluster.finding("rack-spread").advice.contains("--balance"));
+    assert!(
+        !cluster
+            .finding("rack-spread")
+            .advice
+            .to_string()
+            .contains("--balance")
+    );
     assert!(cluster.planned(Goal::Balance).is_empty());
 }
 

@@ -104,7 +104,9 @@ fn only_a_voter_that_may_run_java_gets_the_warning_of_its_fatal_fault() {
     survey.report(1, report);
 
     let found = compare_controllers(&Quorum::new(&survey.0), None);
-    let warned = found.iter().filter(|finding| finding.warning.is_some());
+    let warned = found
+        .iter()
+        .filter(|finding| finding.advice.warnings().next().is_some());
     assert!(warned.map(|finding| finding.controller).eq([Some(0)]));
 }
 

@@ -37,25 +37,24 @@ pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
             && !member_addresses.any(|address| *address == answer.address)
     });
 
-    let mut advice = "Unless that error names the cause, check the address, and that a controller \
-                      is running there."
-        .to_owned();
-    if quorum.voters.is_empty() && !quorum.views.is_empty() {
-        advice += &format!(" {FATAL_FAULT_WARNING}");
-    }
+    let unreachable_finding = |text: String| {
+        let step = "Unless that error names the cause, check the address, and that a controller \
+                    is running there.";
+        let mut finding = Finding::new(Check::Unreachable, text, step);
+        if quorum.voters.is_empty() && !quorum.views.is_empty() {
+            finding.advice.add_warning(FATAL_FAULT_WARNING);
+        }
+        finding
+    };
 
     let findings = answers.filter_map(|answer| {
         let address = &answer.address;
         Some(match &answer.view {
             Err(_) if is_outdated_address(quorum, answer) => outdated_address_finding(answer),
-            Err(_) => Finding::new(
-                Check::Unreachable,
-                format!(
-                    "Cannot query a controller at {address}: {}.",
-                    answer.failure()?.error
-                ),
-                &advice,
-            ),
+            Err(_) => unreachable_finding(format!(
+                "Cannot query a controller at {address}: {}.",
+                answer.failure()?.error
+            )),
             Ok(view) => Finding::new(
                 Check::OtherCluster,
                 format!(

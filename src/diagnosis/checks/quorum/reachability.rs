@@ -173,8 +173,7 @@ pub(super) fn warn_of_fatal_faults(
             && advice_for_wrong_process(quorum, member).is_none()
             && port_symptom(member) != Some(PortSymptom::Silent);
         if may_have_exited && may_run_java(quorum, local_status, member.id) {
-            finding.advice += &format!(" {FATAL_FAULT_WARNING}");
-            finding.warning = Some(FATAL_FAULT_WARNING);
+            finding.advice.add_warning(FATAL_FAULT_WARNING);
         }
     }
 }
@@ -312,22 +311,25 @@ fn leftover_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) 
         .map(|view| view.feature_level(METADATA_VERSION))
         >= Some(UNREGISTER_MIN_LEVEL)
     {
-        finding.advice =
-            "Its registration can block upgrades. If the controller was retired, unregister it:"
-                .into();
         let removal = Action::UnregisterController(address_for_kafka_tools(quorum), id);
         match quorum.leader() {
-            Some(_) => finding.remedies.push(removal.into()),
+            Some(_) => finding.replace_step(
+                "Its registration can block upgrades. If the controller was retired, unregister it:",
+                vec![removal.into()],
+            ),
             // Without a leader, the voter set may be outdated, so this controller may in fact be a
             // voter.
-            None => finding.advice = "Run this command again once the quorum has a leader.".into(),
+            None => finding.replace_step(
+                "Run this command again once the quorum has a leader.",
+                Vec::new(),
+            ),
         }
     }
 
     if quorum.is_dynamic() != Some(true) {
         let voter_advice =
             "If it should be a voter, correct the leader's controller.quorum.voters.";
-        finding.advice = format!("{voter_advice} {}", finding.advice);
+        finding.advice.precede_step(voter_advice);
     }
     finding
 }

@@ -22,10 +22,9 @@ const KEEP_OTHER_VOTERS_WARNING: &str = "Stop no other voter now.";
 
 /// Creates a finding whose advice starts with [`KEEP_OTHER_VOTERS_WARNING`].
 fn finding_with_warning(check: Check, text: String, advice: &str) -> Finding {
-    Finding {
-        warning: Some(KEEP_OTHER_VOTERS_WARNING),
-        ..Finding::new(check, text, format!("{KEEP_OTHER_VOTERS_WARNING} {advice}"))
-    }
+    let mut finding = Finding::new(check, text, advice);
+    finding.advice.set_precaution(KEEP_OTHER_VOTERS_WARNING);
+    finding
 }
 
 /// Returns all findings about one controller.

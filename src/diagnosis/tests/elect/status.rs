@@ -44,6 +44,7 @@ fn status_shows_the_comparisons_of_the_controller() {
         cluster
             .finding("comparing-replicas")
             .advice
+            .to_string()
             .contains(numbers)
     );
     assert_eq!(cluster.commands("comparing-replicas"), [""; 0]);
@@ -54,7 +55,7 @@ fn status_shows_the_comparisons_of_the_controller() {
     cluster.return_on_new_disk();
     cluster.note(1, NoteKind::NewDisk, "");
     cluster.note_comparison(true);
-    let advice = cluster.finding("disk-replaced").advice;
+    let advice = cluster.finding("disk-replaced").advice.to_string();
     assert!(advice.contains(numbers) && advice.ends_with("#a-disk-was-replaced."));
     assert!(cluster.explained("t")[0].ends_with("So far, broker 2 has not answered."));
 }
@@ -87,7 +88,7 @@ fn missing_access_is_advice_where_a_partition_has_several_replicas() {
         cluster.topic("t", &[&[1, 2]]);
         let it = cluster.finding("comparison-blind");
         assert!(
-            it.text.contains(detail) && it.advice.contains(cure),
+            it.text.contains(detail) && it.advice.to_string().contains(cure),
             "{it:?}"
         );
         assert_eq!(cluster.verdict(Scope::Cluster).severity, Severity::Healthy);

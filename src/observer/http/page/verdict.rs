@@ -56,7 +56,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Html {
             (problems(page, entries.get(1..).unwrap_or_default()))
             (losses(page, verdict))
             @for found in verdict.findings().iter().filter(|found| is_prominent(found)) {
-                p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice)) }
+                p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice.to_string())) }
             }
             (recent_changes::list(page, Scope::Cluster))
             (advice(page, verdict))
@@ -115,7 +115,7 @@ fn effect_line(finding: &Finding, effect: &Effect) -> Html {
 /// The advice and its commands.
 fn fix(page: &Page<'_>, finding: &Finding) -> Html {
     html! {
-        p.remedy { (prose(&finding.advice)) }
+        p.remedy { (prose(&finding.advice.to_string())) }
         @for text in finding.commands(Bootstrap::from_metadata(page.image)) { (command(&text)) }
     }
 }
