@@ -10,5 +10,6 @@ mod new_cluster;
 mod observer;
 mod quorum_command;
 mod quorum_tools;
+mod rejected_brokers;
 mod transcripts;
 mod voter_lists;

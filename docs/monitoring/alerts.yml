@@ -136,7 +136,7 @@ groups:
           runbook: docs/guide/alerts.md#kraftpartitionsoffline
           summary: '{{ $value }} partitions of {{ $labels.job }} have no leader'
           description: >-
-            Start their brokers. `kraftd status` lists the partitions.
+            Run `kraftd status` before you restart a broker: a fenced broker may still serve them.
             {{ with printf `max by (broker, topic) (kraftd_culprits{job=%q, state="offline"})` $labels.job | query }}
             Cause:{{ range . }}{{ with .Labels.broker }} broker {{ . }}{{ end }}{{ with .Labels.topic }} topic {{ . }}{{ end }};{{ end }}{{ end }}
 

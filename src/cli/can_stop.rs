@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use kraftd_common::{Failure, FailureKind};
+use kraftd_core::image::Broker;
 use kraftd_core::types::format::list;
-use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::checks::quorum::lacks_leader;
 use kraftd_diagnosis::checks::source::finding_for_read_failure;
 use kraftd_diagnosis::facts::broker::BrokerFacts;
 use kraftd_diagnosis::facts::source::SourceKind;
 use kraftd_diagnosis::stop::{Answer, Nodes, Question, Reply, restart_waves};
-use kraftd_shell::client::brokers::closed_brokers;
+use kraftd_diagnosis::{Fact, Severity};
+use kraftd_shell::client::brokers::{answering_brokers, closed_brokers};
 use serde_json::json;
 
 use super::addresses::SourceArgs;
@@ -143,7 +144,7 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
                 .flat_map(|found| [found.text, found.advice.to_string()])
                 .chain(denied());
             let mut lines = of_quorum.unwrap_or_else(|| lines.collect());
-            lines.extend(source.broker_failure.iter().map(|why| format!("{why}.")));
+            lines.extend(source.broker_failure().iter().map(|why| format!("{why}.")));
             Some(unknown(wait::is_metadata_barred(facts), lines))
         }
     }
@@ -168,6 +169,7 @@ fn watch_brokers(
         new_stalls: answer.reply == Reply::Yes,
         log_ends: answer.waits_for_nodes() && lacks(BrokerFacts::is_replication_measured),
         disks: answer.reply == Reply::Yes && lacks(|broker| broker.disks.value().is_some()),
+        fenced_brokers: !answer.possible_servers.is_empty(),
         ..Extent::default()
     };
     collector.watch(seen, &extent)
@@ -203,28 +205,44 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
         return Ok(answer);
     }
 
-    // A yes is unproven if nobody could look for slow or stuck brokers.
-    if let Some(failure) = collector.remote.broker_failure()
-        && seen.cluster.quorum.needs_local_sampling(seen.image())
-    {
-        let why = format!(
-            "The brokers could not be checked, so a slow or stuck broker may go unnoticed. \
-             {failure}."
-        );
-        // The broker of --bootstrap-server may have just restarted, and not listen yet.
-        let mut answer = unknown(failure.kind != FailureKind::Unreachable, vec![why]);
-        answer.awaits_broker_configs = !answer.is_final;
-        answer.is_stuck = !answer.is_final;
+    // Whatever the metadata says, a broker whose port is closed must not count as running, and one
+    // that answers must not count as stopped.
+    let image = seen.image();
+    let unasked_brokers = Vec::from_iter(unasked_servers(&seen, &answer));
+    let probes = async { tokio::join!(closed_brokers(image), answering_brokers(&unasked_brokers)) };
+    let (closed, answering) = super::network::block_on(probes)?;
+    if closed.is_empty() && answering.is_empty() {
         return Ok(answer);
     }
 
-    // A broker whose port is closed must not count as running, whatever the metadata says.
-    let closed = super::network::block_on(closed_brokers(seen.image()))?;
-    if closed.is_empty() {
-        return Ok(answer);
-    }
     seen.cluster.quorum.unproven_nodes.extend(closed);
+    for id in answering {
+        let facts = seen.cluster.brokers.entry(id.0).or_default();
+        facts
+            .controllers_property_if_cut_off
+            .get_or_insert_default();
+    }
     seen.can_stop(question)
+}
+
+/// The fenced brokers that are to stop, may still serve clients, and have got no query. A broker is
+/// left out if an active one has taken over its address, and would answer in its place.
+fn unasked_servers<'a>(seen: &'a Observation, answer: &Answer) -> impl Iterator<Item = &'a Broker> {
+    let image = seen.image();
+    let is_unasked = |broker: &&Broker| {
+        let facts = seen.cluster.brokers.get(&broker.id.0);
+        facts.is_none_or(|facts| facts.service == Fact::default())
+    };
+    let keeps_its_address = |broker: &&Broker| {
+        let mut active = image.brokers().values().filter(|other| other.is_active());
+        active.all(|other| other.endpoints != broker.endpoints)
+    };
+
+    let servers = answer.possible_servers.iter();
+    servers
+        .filter_map(|id| image.broker(*id))
+        .filter(is_unasked)
+        .filter(keeps_its_address)
 }
 
 fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Result<ExitCode> {

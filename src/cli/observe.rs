@@ -173,6 +173,7 @@ fn entrance(
             .unwrap_or_default(),
         min_isr: brokers.and_then(|known| known.min_isr),
         is_awaited,
+        has_named_controllers: remote.names_controllers(),
         why_hidden,
     })
 }

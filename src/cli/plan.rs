@@ -96,9 +96,16 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     Ok(warnings)
 }
 
-/// Why a plan from the brokers' metadata may miss its goal: that metadata is outdated, or lacks
-/// topics that the plan would have to move.
+/// Why a plan may miss its goal: a source that the user has named has failed, or the metadata comes
+/// from the brokers, and is outdated or lacks topics that the plan would have to move.
 fn why_incomplete(args: &PlanArgs, seen: &Observation) -> Option<String> {
+    // Only the controllers show cordoned directories, and only the brokers show full disks.
+    if let Some(failure) = seen.cluster.source.failed_sources.values().next() {
+        return Some(format!(
+            "The plan may use brokers that cannot take its replicas. {failure}."
+        ));
+    }
+
     let view = seen.cluster.source.broker_view()?;
     let hidden = match &args.drain[..] {
         // The user has selected the topics among those that the brokers show.

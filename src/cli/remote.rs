@@ -45,6 +45,10 @@ impl Remote {
         self.args.bootstrap_server.is_some()
     }
 
+    pub(super) const fn names_controllers(&self) -> bool {
+        self.args.bootstrap_controller.is_some()
+    }
+
     /// Extends an error from fetching the metadata log. If the user has named brokers, it explains
     /// that `what` needs the log, which brokers do not serve.
     pub(super) fn without_log(&self, what: &str, error: anyhow::Error) -> anyhow::Error {

@@ -42,7 +42,8 @@ kraftd status --json: the document of /api/v1/status; times are ISO-8601
   unchecked              the missing information, one text for each reason
   uncheckedChecks        the names of the checks that were skipped
   assumedMinIsr          used where the metadata has no min.insync.replicas
-  complete, provenance   whether all metadata was read; up to where, or null without the log
+  complete, provenance   whether all named sources served all metadata; up to where, or null
+                         without the log
   clusterId, version     of the cluster, and of kraftd
   nodeId, started, state, ready   of the node that serves the route; null here
 ";
@@ -104,6 +105,7 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
         disks: true,
         settings: true,
         entrances: true,
+        fenced_brokers: true,
         topic: args.topic.as_deref(),
     };
     let seen = collector.observe()?;
@@ -143,7 +145,7 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
 
     // A broker that is down now may later supply what the controllers deny, so waiting can help.
     let is_denied = verdict.problems().any(|found| found.check == Check::Denied)
-        && seen.cluster.source.broker_failure.is_none();
+        && seen.cluster.source.broker_failure().is_none();
     Ok(Outcome {
         code,
         output: text,

@@ -171,11 +171,15 @@ pub(super) fn is_client_rejected(answers: &[Answer]) -> bool {
     !answers.is_empty() && answers.iter().all(is_rejection)
 }
 
-/// Whether only another client config, permission or release lets a command read the metadata.
+/// Whether only another client config, permission or release lets a command use its sources.
 pub(super) fn is_metadata_barred(facts: &ClusterFacts) -> bool {
     let source = &facts.source;
+    if source.is_refused() {
+        return true;
+    }
+
     // Brokers that return can serve the metadata in place of the controllers.
-    if source.has_metadata() || source.broker_failure.is_some() {
+    if source.has_metadata() || source.broker_failure().is_some() {
         return false;
     }
 

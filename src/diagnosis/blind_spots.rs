@@ -6,6 +6,7 @@ use kraftd_common::reason::{Reason, Right};
 use kraftd_core::types::format::list;
 
 use super::facts::needs::{Gap, Need};
+use super::facts::source::NamedSource;
 use super::facts::subject::Subject;
 
 /// What the user can do so that kraftd gets a fact that it lacks.
@@ -48,7 +49,12 @@ impl MissingFactFix {
             (Reason::Other(_), need)
                 if broker_view.is_some() && need.requires_controller_access() =>
             {
-                if is_denied {
+                if source
+                    .failed_sources
+                    .contains_key(&NamedSource::Controllers)
+                {
+                    Self::Unknown
+                } else if is_denied {
                     Self::GrantClusterAction
                 } else {
                     Self::ReachControllers

@@ -1,7 +1,7 @@
 //! Groups the problems of each node into one entry of the status report, for human readers. JSON
 //! and metrics list each finding separately.
 
-use super::checks::table::CheckTrait;
+use super::checks::table::{Check, CheckTrait};
 use super::finding::{Effect, Finding, Severity};
 
 /// One entry of the status report: all problems of one node, or one problem that is not about a
@@ -16,7 +16,7 @@ pub struct Entry<'a> {
 /// problems.
 pub(super) fn group_by_node<'a>(problems: impl Iterator<Item = &'a Finding>) -> Vec<Entry<'a>> {
     // Sort the recurring problems that are absent now behind the present problems, even if they are
-    // more severe. The findings about missing evidence stay last, because the sort is stable.
+    // more severe. The findings about missing evidence stay behind both, as the sort is stable.
     let mut problems = Vec::from_iter(problems);
     problems.sort_by_key(|problem| {
         problem.absent_since.is_some() || problem.severity == Severity::Unknown
@@ -35,6 +35,11 @@ pub(super) fn group_by_node<'a>(problems: impl Iterator<Item = &'a Finding>) -> 
                 findings: vec![problem],
             }),
         }
+    }
+
+    // The worst problem stays first. But a reader must learn early that the report has gaps.
+    if let [_, further_entries @ ..] = &mut entries[..] {
+        further_entries.sort_by_key(|entry| entry.findings[0].check != Check::PartialView);
     }
     entries
 }

@@ -120,6 +120,8 @@
 //! | no: a leaving node is a voter | `stop/text.rs` | `remaining_voters_objection` |
 //! | no: the quorum loses its majority | `stop/text.rs` | `quorum_objection` |
 //! | no: a partition is harmed | `stop/text.rs` | `partitions_objection` |
+//! | no: a fenced broker still serves | `stop/fenced.rs` | `service_objection` |
+//! | unknown: a named source has failed | `stop/limits.rs` | `failed_source_objection` |
 //! | unknown: topics or configs are hidden | `stop/limits.rs` | `incomplete_metadata_objection` |
 //! | unknown: a min ISR is not known | `stop/text.rs` | `unknown_min_isr_objection` |
 //! | unknown: a needed broker may be dead | `stop/text.rs` | `suspect_brokers_objection` |

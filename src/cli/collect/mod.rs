@@ -14,7 +14,8 @@ use kraftd_core::image::Image;
 use kraftd_diagnosis::checks::quorum::{self, lacks_leader};
 use kraftd_diagnosis::checks::source::finding_for_read_failure;
 use kraftd_diagnosis::context::HANDOVER_MS;
-use kraftd_diagnosis::facts::source::{Source, SourceKind};
+use kraftd_diagnosis::facts::source::{NamedSource, Source, SourceKind};
+use kraftd_diagnosis::facts::voter::Answer;
 use kraftd_diagnosis::{Check, ClusterFacts, Finding};
 use kraftd_shell::net::wall_clock;
 use kraftd_shell::storage::strays;
@@ -27,7 +28,7 @@ use super::addresses::SourceArgs;
 use super::past::Past;
 use super::path::volume_of_log_directory;
 use super::remote::{self, Remote};
-use super::{progress, report};
+use super::{progress, report, wait};
 use crate::observer::history::client_events::ChangeLog;
 use crate::observer::source::observation::{Metadata, Observation};
 
@@ -63,8 +64,12 @@ pub(super) struct Collector<'a> {
     wanted: Wanted,
     session: Option<BrokerSession>,
     /// Set if the last observation got current metadata from the brokers instead of the metadata
-    /// log. The next observation then asks the brokers first.
+    /// log, and the user has named no controllers. The next observation then asks the brokers
+    /// first.
     fallback: Option<BrokerFallback>,
+    /// Whether the last observation got no log from responding controllers, although the brokers
+    /// then reached a leader. An election may have ended in between.
+    may_have_missed_leader: bool,
 }
 
 pub(super) fn findings_of_quorum(facts: &ClusterFacts) -> Vec<Finding> {
@@ -77,6 +82,15 @@ pub(super) fn denial(facts: &ClusterFacts) -> Option<Finding> {
     findings.find(|found| found.check == Check::Denied)
 }
 
+/// Returns `failure`, as a denial if all controllers have rejected the client.
+fn with_rejection(failure: &Failure, answers: &[Answer]) -> Failure {
+    if wait::is_client_rejected(answers) {
+        FailureKind::Denied.with(failure.text.clone())
+    } else {
+        failure.clone()
+    }
+}
+
 impl<'a> Collector<'a> {
     pub(super) fn new(source: &'a SourceArgs, wanted: Wanted) -> Self {
         Self {
@@ -86,6 +100,7 @@ impl<'a> Collector<'a> {
             wanted,
             session: None,
             fallback: None,
+            may_have_missed_leader: false,
         }
     }
 
@@ -105,9 +120,26 @@ impl<'a> Collector<'a> {
             None => self.observe_log(reports)?,
         };
 
-        if let Some(failure) = self.remote.broker_failure() {
-            seen.cluster.source.broker_failure = Some(failure.clone());
+        if std::mem::take(&mut self.may_have_missed_leader) {
+            seen = self.observe_log(Reports::new(self.wanted.proof))?;
+            self.may_have_missed_leader = false;
         }
+
+        // If the metadata comes from the brokers, their view already has what they deny.
+        let source = &mut seen.cluster.source;
+        let denial = match source.kind {
+            SourceKind::Log => self
+                .remote
+                .brokers()?
+                .and_then(|found| found.denial.as_ref()),
+            _ => None,
+        };
+        if let Some(failure) = self.remote.broker_failure().or(denial) {
+            source
+                .failed_sources
+                .insert(NamedSource::Brokers, failure.clone());
+        }
+
         if let Some(id) = seen.cluster.controllers().cluster_id {
             seen.cluster_id = Some(id.to_owned());
         }
@@ -122,7 +154,7 @@ impl<'a> Collector<'a> {
             return Ok(seen);
         }
 
-        if let Some(failure) = &source.broker_failure {
+        if let Some(failure) = source.broker_failure() {
             report::note(&failure.text);
         }
         Err(source.log_read_failure.clone().unwrap_or_else(|| {
@@ -196,6 +228,7 @@ impl<'a> Collector<'a> {
         // The principal at the brokers may have the permission for the leader's report.
         if let Some(found) = denial(&facts)
             && self.wanted.proof
+            && !self.remote.names_controllers()
             && self
                 .session()?
                 .is_some_and(|session| session.report().is_some())
@@ -273,7 +306,11 @@ impl<'a> Collector<'a> {
             direct.source = Source {
                 kind: SourceKind::Nothing,
                 log_read_failure: obstacle,
-                broker_failure: read.err(),
+                failed_sources: read
+                    .err()
+                    .map(|why| (NamedSource::Brokers, why))
+                    .into_iter()
+                    .collect(),
                 ..Source::default()
             };
             return Ok(self.observation(Metadata::of(Image::empty()), direct));
@@ -286,15 +323,21 @@ impl<'a> Collector<'a> {
             let last = findings_of_quorum(&direct).pop();
             obstacle = obstacle.or_else(|| Some(FailureKind::Unreachable.with(last?.text)));
         }
-        self.fallback = view.limits.is_current.then(|| BrokerFallback {
-            obstacle: obstacle.clone(),
-            has_leader,
-        });
+        facts.source = Source::from_broker_view(view.limits.clone());
 
-        facts.source = Source {
-            log_read_failure: obstacle,
-            ..Source::from_broker_view(view.limits.clone())
-        };
+        if !self.remote.names_controllers() {
+            self.fallback = view.limits.is_current.then(|| BrokerFallback {
+                obstacle: obstacle.clone(),
+                has_leader,
+            });
+        } else if let Some(failure) = &obstacle {
+            let failure = with_rejection(failure, &direct.answers);
+            self.may_have_missed_leader =
+                failure.kind == FailureKind::Unreachable && !direct.controllers().views.is_empty();
+            facts.source.note_controller_failure(&failure);
+        }
+
+        facts.source.log_read_failure = obstacle;
         Ok(Observation {
             cluster_id: Some(view.cluster_id.clone()),
             ..self.observation(Metadata::of(view.image.clone()), facts)

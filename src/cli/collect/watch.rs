@@ -73,6 +73,8 @@ pub(in crate::cli) struct Extent<'a> {
     pub(in crate::cli) settings: bool,
     /// Whether clients can connect to each broker, and how long it takes to respond.
     pub(in crate::cli) entrances: bool,
+    /// Whether fenced brokers still serve clients. Any other measurement includes this.
+    pub(in crate::cli) fenced_brokers: bool,
     /// The only topic that interests the user.
     pub(in crate::cli) topic: Option<&'a str>,
 }
@@ -117,7 +119,7 @@ pub(super) fn watch(
     }
 
     let examines = extent.seeks_sick_brokers(&seen.cluster, image);
-    let measures = extent.log_ends || extent.disks || extent.settings;
+    let measures = extent.log_ends || extent.disks || extent.settings || extent.fenced_brokers;
     let brokers = match remote.brokers()? {
         Some(brokers) if examines || measures => brokers,
         _ => return Ok(Watched::default()),

@@ -97,7 +97,8 @@ impl Route {
             Ok((network.block_on(survey(&client, &[])), client))
         });
 
-        // Without the leader's own report, a broker may be able to forward it.
+        // Without the leader's own report, a broker may be able to forward it. But that report shows
+        // less, so it must not stand in for controllers that the user has named.
         let lacks_report = match &direct {
             Ok((answers, _)) => Quorum::new(answers)
                 .leader()
@@ -105,6 +106,7 @@ impl Route {
             Err(failure) => failure.kind == FailureKind::Hidden,
         };
         if lacks_report
+            && !remote.names_controllers()
             && let Some(mut session) = BrokerSession::open(remote)?
             && let Some(first) = session.report()
         {
@@ -162,7 +164,7 @@ fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
     let reasons = Vec::from_iter(problems.map(|problem| problem.text.as_str()));
     let is_denied = findings.iter().any(|found| found.check == Check::Denied);
     // A broker that is down now may later forward the request that the controllers refuse.
-    let may_forward = remote.broker_failure().is_some();
+    let may_forward = remote.broker_failure().is_some() && !remote.names_controllers();
     Outcome {
         code: exit_code(&quorum, &findings),
         output: text.into_bytes(),

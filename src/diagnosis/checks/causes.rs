@@ -116,9 +116,12 @@ pub(super) fn describe_possible_causes(
     }
 
     // A client that is refused at connection, authentication or authorization has often sent no
-    // node id yet, so it may be this broker.
+    // node id yet, so it may be this broker. A broker that is refused while it runs is fenced only
+    // a session later.
     let refusals = subject.facts.refusals().filter(|refusal| {
-        refusal.attempt.stage <= Stage::Authorization && refusal.first >= fenced_at
+        let may_have_cut_off = refusal.goes_on && !subject.facts.is_dead_or_hung(id);
+        refusal.attempt.stage <= Stage::Authorization
+            && (refusal.first >= fenced_at || may_have_cut_off)
     });
     if let Some(refusal) = refusals.max_by_key(|refusal| refusal.count) {
         sentences.push(format!(

@@ -1,14 +1,17 @@
 //! Reports a fenced broker that still responds to clients, and so is cut off from the active
 //! controller. The usual advice for a fenced broker, to start it, would mislead.
 
-use kraftd_core::image::{BrokerPhase, Image};
+use kraftd_common::reason::PortSymptom;
+use kraftd_core::image::{Broker, BrokerPhase, Image};
 use kraftd_core::node::Replica;
+use kraftd_core::types::report::{Refusal, Stage};
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind};
 
 use super::table::Check;
 use super::voter_lists::missing_voters;
 use crate::facts::cluster::ClusterFacts;
+use crate::facts::fact::Fact;
 use crate::facts::settings::QUORUM_VOTERS_KEY;
 use crate::facts::since::Since;
 use crate::facts::subject::Subject;
@@ -28,6 +31,70 @@ impl ClusterFacts {
             .get(&id)?
             .controllers_property_if_cut_off
             .as_deref()
+    }
+
+    /// The attempts that a controller keeps rejecting, if they may come from `broker`. A client
+    /// sends no node id before it is authenticated and authorized, so this is never a proof.
+    pub(crate) fn possible_rejection_of(&self, broker: &Broker) -> Option<&Refusal> {
+        let rejections = self.refusals().filter(|refusal| {
+            refusal.goes_on
+                && refusal.attempt.stage <= Stage::Authorization
+                && refusal.attempt.node.is_none_or(|id| id == broker.id)
+        });
+
+        // A broker tries again at once, and so outnumbers other clients.
+        rejections.max_by_key(|refusal| {
+            let mut hosts = broker.endpoints.iter().map(|endpoint| &endpoint.host);
+            let is_from_its_host = hosts.any(|host| *host == refusal.attempt.address);
+            (is_from_its_host, refusal.count)
+        })
+    }
+
+    /// How the fenced broker `id` may still serve clients, as the end of a sentence that begins
+    /// with "its own Metadata response names it".
+    pub(crate) fn describe_service(&self, id: i32) -> Option<String> {
+        let service = self.brokers.get(&id)?.service.value()?;
+        if let Some(partition) = service.get(&id) {
+            return Some(format!("as the leader of {partition}"));
+        }
+
+        // A follower matters only while its leader serves: that leader cannot shrink the ISR.
+        let may_serve = |leader: i32| {
+            let own_service = self.brokers.get(&leader).map(|broker| &broker.service);
+            match own_service {
+                Some(Fact::Known(service)) => service.contains_key(&leader),
+                _ => !self.is_dead_or_hung(leader),
+            }
+        };
+        let (leader, partition) = service.iter().find(|(leader, _)| may_serve(**leader))?;
+        Some(format!(
+            "in the ISR of {partition}, whose leader {leader} cannot shrink that ISR"
+        ))
+    }
+
+    /// Whether the port of the fenced broker `id` has shown that it serves nobody.
+    pub(crate) fn is_dead_or_hung(&self, id: i32) -> bool {
+        let symptom = self.port_symptom(id);
+        matches!(symptom, Some(PortSymptom::Refuses | PortSymptom::Silent))
+            || self.quorum.has_note(NodeId(id), NoteKind::Crashed)
+    }
+}
+
+/// How to end the rejection of a broker at this stage, and whether that needs a restart.
+pub(super) const fn advice_for_rejection(stage: Stage) -> &'static str {
+    match stage {
+        Stage::Connection => {
+            "If the controllers' truststore or listener has changed, undo that: the broker then \
+             returns without a restart. A change of the broker's server.properties needs one."
+        }
+        Stage::Login => {
+            "If the controllers' listener or users have changed, undo that: the broker then returns \
+             without a restart. New credentials in the broker's server.properties need one."
+        }
+        _ => {
+            "Give the broker's principal CLUSTER_ACTION, or put it into the controllers' \
+             super.users: the broker then returns without a restart."
+        }
     }
 }
 
@@ -55,8 +122,7 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
 
     // In a static quorum, the broker sends heartbeats to the address in its controller list. In a
     // dynamic quorum, the list is only for bootstrapping, and a recent fetch shows that it works.
-    let last_fetch = quorum.last_fetch(node);
-    let is_fetching = last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS);
+    let is_fetching = is_fetching(subject, id);
     let uses_list_for_heartbeats = quorum.is_static() && property.starts_with(QUORUM_VOTERS_KEY);
     if let Some(address) = leader_address(subject)
         && (uses_list_for_heartbeats || !is_fetching)
@@ -78,6 +144,11 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
     "Check the network from the broker to the controllers, their host names, and the broker's \
      credentials. Its log has the error."
         .to_owned()
+}
+
+fn is_fetching(subject: &Subject<'_>, id: i32) -> bool {
+    let last_fetch = subject.quorum().last_fetch(NodeId(id));
+    last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS)
 }
 
 /// Returns the quorum's leader if the broker's `controller.quorum.voters` lacks that node.
@@ -106,20 +177,50 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         return None;
     }
 
-    let advice = advice_for_cut_off_broker(subject, id, property);
     let since = subject
         .timeline
         .last_state_event(id)
         .map(|(time, _)| Since::exactly(time));
-    let text = format!(
+    let mut text = format!(
         "Broker {id} is running, but cannot reach the active controller, and is fenced{}.",
         Since::to_message_suffix(since, subject.now)
     );
-    Some(Finding {
+
+    // A broker that fetches is accepted, and so is one whose registration is refused.
+    let is_accepted =
+        is_fetching(subject, id) || subject.quorum().refused_nodes.contains(&NodeId(id));
+    let broker = subject.image().broker(NodeId(id))?;
+    let rejection = if is_accepted {
+        None
+    } else {
+        subject.facts.possible_rejection_of(broker)
+    };
+    let step = match rejection {
+        Some(refusal) => {
+            text += &format!(
+                " Controller {} keeps rejecting a client at {}, probably this broker: {}.",
+                refusal.controller,
+                refusal.attempt.address,
+                refusal.attempt.reason.trim_end_matches('.')
+            );
+            advice_for_rejection(refusal.attempt.stage).to_owned()
+        }
+        None => advice_for_cut_off_broker(subject, id, property),
+    };
+
+    let mut finding = Finding {
         since,
-        ends_with_since: true,
+        ends_with_since: rejection.is_none(),
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into()],
-        ..Finding::new(Check::BrokerCutOff, text, advice)
-    })
+        ..Finding::new(Check::BrokerCutOff, text, step)
+    };
+    if let Some(role) = subject.facts.describe_service(id) {
+        finding.advice.add_evidence(format!(
+            "It may still serve clients: its own Metadata response names it {role}."
+        ));
+        let warning = "A stop ends that service, so restart it only if the fix needs that.";
+        finding.advice.add_warning(warning);
+    }
+    Some(finding)
 }

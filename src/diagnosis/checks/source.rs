@@ -50,11 +50,14 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         }
     }
 
-    findings.extend(source.broker_failure.iter().map(|failure| {
-        let advice = "The brokers' static configs are unknown, and a sick broker may go unnoticed. \
-                      --bootstrap-server accepts several brokers, separated by commas.";
-        unknown_severity_finding(Check::PartialView, format!("{failure}."), advice)
-    }));
+    for (named, failure) in &source.failed_sources {
+        let text = format!("{failure}.");
+        findings.push(unknown_severity_finding(
+            Check::PartialView,
+            text,
+            named.advice(),
+        ));
+    }
     findings
 }
 

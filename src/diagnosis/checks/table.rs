@@ -197,7 +197,8 @@ checks! {
         /// Metadata records are missing or unreadable, or have tagged fields that kraftd does not
         /// know.
         Incomplete "incomplete" Quorum|Source [] => KraftViewIncomplete;
-        /// The brokers may hide topics or have stale metadata, or no bootstrap broker responds.
+        /// The brokers may hide topics or have stale metadata, or no address of
+        /// `--bootstrap-controller` or of `--bootstrap-server` serves.
         PartialView "partial-view" Source [Metadata] => KraftViewIncomplete;
         /// A kraftd node is not ready, or a voter is starting or stopping.
         NotReady "not-ready" Quorum [OwnViews] +Symptom => KraftNodeNotReady;

@@ -169,7 +169,7 @@ fn needs_active_controller(remedy: &Remedy) -> bool {
 /// Adapts a finding to a quorum without a leader. Advice that needs the controller is replaced with
 /// "restore the quorum first". Advice to restart a broker gets that text as a prefix, because the
 /// broker could not finish its start.
-pub(super) fn put_quorum_first_in_advice(finding: &mut Finding) {
+pub(crate) fn put_quorum_first_in_advice(finding: &mut Finding) {
     if finding.remedies.iter().any(needs_active_controller) {
         let step = format!("{RESTORE_QUORUM_ADVICE} Then run `kraftd status` again.");
         finding.replace_step(step, Vec::new());

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use kraftd_common::certificate::Validity;
 use kraftd_common::layers::Place;
-use kraftd_common::reason::PortSymptom;
+use kraftd_common::reason::{PortSymptom, Reason};
 use serde::{Deserialize, Serialize};
 
 use super::fact::Fact;
+use super::listed::PartitionName;
 use super::readings::{Disk, Progress, Settings, Slowness, Stall};
 
 /// How long the brokers must be measured before slow and stuck followers can be detected.
@@ -47,6 +48,11 @@ pub struct SlowResponse {
     pub peer_median_response_ms: u64,
 }
 
+/// The offline partitions that a fenced broker takes for online, with itself in the ISR. A broker
+/// that reaches no controller never learns that it is fenced. The map has one example for each
+/// broker that this broker takes for a leader, which may be itself.
+pub type Service = BTreeMap<i32, PartitionName>;
+
 /// The results of querying one broker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BrokerFacts {
@@ -79,6 +85,10 @@ pub struct BrokerFacts {
     /// controllers. The text is the `server.properties` entry with the controllers' addresses, or
     /// empty if that entry is unknown.
     pub controllers_property_if_cut_off: Option<String>,
+    /// If the broker is fenced, the offline partitions for which it may still serve clients. The
+    /// leader does not report this, because it matters only while it is fresh.
+    #[serde(skip)]
+    pub service: Fact<Service>,
     /// If the broker is fenced, the way in which the last attempt to connect to its port failed.
     pub port_symptom: Option<PortSymptom>,
     /// The volumes that were about to be full when the broker last responded.
@@ -95,7 +105,30 @@ pub struct Replication {
     pub progress: Vec<Progress>,
 }
 
+/// Why the brokers of `--bootstrap-server` do not serve a running node, according to its own
+/// measurements. `None` if one of them serves, or has not been asked yet.
+pub fn why_no_broker_serves(brokers: &Brokers) -> Option<&Reason> {
+    // Only a node with `--bootstrap-server` tests new connections, and only to active brokers.
+    let named_brokers = brokers
+        .values()
+        .filter(|broker| broker.new_connection.gap() != Some(&Reason::NotAsked));
+
+    let reasons: Option<Vec<_>> = named_brokers.map(BrokerFacts::why_not_serving).collect();
+    reasons?.first().copied()
+}
+
 impl BrokerFacts {
+    /// Why the broker gives this process nothing. One missing permission is not enough for that.
+    fn why_not_serving(&self) -> Option<&Reason> {
+        match (&self.disks, &self.settings) {
+            (Fact::Missing(denial @ Reason::Denied(_)), Fact::Missing(Reason::Denied(_))) => {
+                Some(denial)
+            }
+            (Fact::Missing(Reason::Failed(_)), _) => self.new_connection.gap(),
+            _ => None,
+        }
+    }
+
     /// Whether the replication facts are complete, and were measured for long enough to detect a
     /// slow or stuck follower.
     pub const fn is_replication_measured(&self) -> bool {

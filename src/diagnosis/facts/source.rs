@@ -1,7 +1,9 @@
 //! Where the metadata that the checks read comes from.
 
-use kraftd_common::Failure;
+use std::collections::BTreeMap;
+
 use kraftd_common::stray::Stray;
+use kraftd_common::{Failure, FailureKind};
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::report::Volume;
 use kraftd_core::types::{Offset, Timestamp};
@@ -21,8 +23,35 @@ pub struct Source {
     /// Set if the cluster uses a feature level that this release of kraftd does not know. The text
     /// names that level for the user.
     pub unknown_feature_level: Option<String>,
-    /// Why none of the broker addresses that the user gave could be queried.
-    pub broker_failure: Option<Failure>,
+    /// The sources that the user has named, and that refuse or do not respond. Another source may
+    /// stand in for one, but cannot show all that it would have shown.
+    pub failed_sources: BTreeMap<NamedSource, Failure>,
+}
+
+/// A list of addresses that the user can name. It has failed only if none of its addresses serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NamedSource {
+    /// `--bootstrap-controller`.
+    Controllers,
+    /// `--bootstrap-server`.
+    Brokers,
+}
+
+impl NamedSource {
+    /// What is unknown without this source, and how to get on.
+    pub const fn advice(self) -> &'static str {
+        match self {
+            Self::Controllers => {
+                "The brokers cannot show the problems of the controllers. Restore that access. If \
+                 you have broker access only, remove --bootstrap-controller from the command or \
+                 its profile."
+            }
+            Self::Brokers => {
+                "The brokers' static configs are unknown, and a sick broker may go unnoticed. \
+                 --bootstrap-server accepts several brokers, separated by commas."
+            }
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -58,6 +87,32 @@ impl Source {
             SourceKind::Brokers(view) => Some(view),
             _ => None,
         }
+    }
+
+    /// Why no address of `--bootstrap-server` serves.
+    pub fn broker_failure(&self) -> Option<&Failure> {
+        self.failed_sources.get(&NamedSource::Brokers)
+    }
+
+    /// Records that the controllers which the user has named do not serve the metadata log.
+    pub fn note_controller_failure(&mut self, failure: &Failure) {
+        let text = format!(
+            "The controllers of --bootstrap-controller do not serve the metadata log. {}",
+            failure.text.trim_end_matches('.')
+        );
+        self.failed_sources
+            .insert(NamedSource::Controllers, failure.kind.with(text));
+    }
+
+    /// Whether a named source has refused this client, so that waiting cannot help.
+    pub fn is_refused(&self) -> bool {
+        let mut failures = self.failed_sources.values();
+        failures.any(|failure| {
+            !matches!(
+                failure.kind,
+                FailureKind::Unreachable | FailureKind::Rejected
+            )
+        })
     }
 
     pub const fn has_metadata(&self) -> bool {

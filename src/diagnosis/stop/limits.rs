@@ -1,12 +1,33 @@
-//! The additional conditions that `can-stop` checks if it has broker access only. The metadata then
-//! comes from the brokers, which hide the topics and configs that the principal may not describe.
+//! The limits of what `can-stop` sees. A source that the user has named can fail. And with broker
+//! access only, the metadata comes from the brokers, which hide the topics and configs that the
+//! principal may not describe.
 
 use std::collections::BTreeSet;
 
+use kraftd_common::FailureKind;
 use kraftd_core::types::NodeId;
 
 use super::question::Evidence;
 use super::text::Objection;
+use crate::facts::source::NamedSource;
+
+/// Answers "unknown" if a source that the user has named refuses or does not respond. It could have
+/// shown a reason against the stop.
+pub(super) fn failed_source_objection(
+    evidence: Evidence<'_>,
+    nodes: &BTreeSet<i32>,
+) -> Option<Objection> {
+    // At the end of a whole shutdown, no broker responds, and none has a say about the controllers.
+    let mut brokers = evidence.image.brokers().values();
+    let follows_all_brokers = brokers.all(|broker| broker.fenced && !nodes.contains(&broker.id.0));
+
+    let source = &evidence.facts.source;
+    let (named, failure) = source.failed_sources.iter().find(|(named, failure)| {
+        let is_silent = failure.kind == FailureKind::Unreachable;
+        !(**named == NamedSource::Brokers && is_silent && follows_all_brokers)
+    })?;
+    Some(Objection::unknown(format!("{failure}."), named.advice()).final_if(source.is_refused()))
+}
 
 /// Answers "unknown" if the brokers may have hidden a replica on one of the `nodes`, or a
 /// `min.insync.replicas` config. `has_min_isr` says whether the user has stated the brokers' static

@@ -11,8 +11,11 @@
 //!    * a partition would go offline, reject `acks=all`, recover later, or risk an unclean
 //!      election. A partition can be exempt if each of its replicas that stop is either on a hung
 //!      broker, or is an unreachable leader that already blocks writes. `StopForecast::effect` has
-//!      the further conditions.
+//!      the further conditions;
+//!    * one of the nodes is fenced, but says that it serves an offline partition.
 //! 2. Otherwise it is **unknown** if:
+//!    * a source that the user has named refuses or does not respond;
+//!    * one of the nodes is fenced, runs, and cannot be asked whether it serves;
 //!    * the metadata comes from the brokers, and may lack topics or configs;
 //!    * a partition depends on a `min.insync.replicas` that kraftd does not know;
 //!    * a partition depends on another broker that may have died or stalled, or whose disk is
@@ -32,9 +35,10 @@
 //! * `Doubt::against_stop` in `src/observer/source/observation.rs` gives the reason for rule 4. For
 //!   example, the source is a log directory, lacks records, or has no report from the leader.
 //! * `src/cli/can_stop.rs` answers "unknown" without a forecast if it has no current metadata. It
-//!   replaces a yes by "unknown" if it has to check the brokers itself, but cannot. It also treats
-//!   a broker whose listeners refuse connections as possibly dead, and applies the rules again.
+//!   also probes the brokers' listeners before a yes, and applies the rules again: an active broker
+//!   that refuses connections may be dead, and a fenced broker that answers runs.
 
+mod fenced;
 mod limits;
 mod proof;
 mod question;
@@ -84,6 +88,8 @@ pub struct Answer {
     silent_brokers: BTreeSet<i32>,
     /// The brokers and voters that must return or catch up before the stop.
     awaited_nodes: BTreeSet<i32>,
+    /// The fenced brokers that are to stop, and that may still serve an offline partition.
+    pub possible_servers: BTreeSet<NodeId>,
     forecast: Forecast,
 }
 
@@ -143,13 +149,28 @@ impl Question<'_> {
         let forecast = forecast_without(&silent_brokers, list_limit);
 
         let (mut objections, mut awaited_nodes) = self.reasons_for_no(evidence, &nodes, &forecast);
+        let possible_servers = fenced::possible_servers(evidence, &nodes, &starting_ids);
+        objections.extend(fenced::service_objection(evidence, &possible_servers));
+        let is_no = !objections.is_empty();
+
+        // A no also names a failed source, so that the user mends it before the next attempt.
+        let source_objection = limits::failed_source_objection(evidence, &nodes);
+        let awaits_brokers = !is_no
+            && source_objection.is_some()
+            && evidence.facts.source.broker_failure().is_some();
+        objections.extend(source_objection);
 
         // The objections in this block can only turn a yes into "unknown", so they are skipped if
         // the reply is already no. `downgrade_to_unknown_if_unreliable` below can still turn a no
         // into "unknown".
         let mut lacks_metadata = false;
-        let mut awaits_broker_configs = false;
+        let mut awaits_broker_configs = awaits_brokers;
         if objections.is_empty() {
+            objections.extend(fenced::unknown_service_objection(
+                evidence,
+                &possible_servers,
+            ));
+
             let has_min_isr = self.min_isr.is_some();
             let metadata_objection =
                 limits::incomplete_metadata_objection(evidence, &nodes, has_min_isr);
@@ -186,6 +207,7 @@ impl Question<'_> {
             nodes,
             silent_brokers,
             awaited_nodes,
+            possible_servers: possible_servers.iter().map(|broker| broker.id).collect(),
             forecast,
         };
         if answer.reply == Reply::Yes {

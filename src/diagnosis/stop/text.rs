@@ -38,7 +38,7 @@ pub(super) struct Objection {
 
 impl Objection {
     /// An objection with the reply no, which can go away while the caller waits.
-    const fn no(lines: Vec<String>) -> Self {
+    pub(super) const fn no(lines: Vec<String>) -> Self {
         Self {
             reply: Reply::No,
             is_final: false,

@@ -9,6 +9,7 @@ mod context;
 mod contradictions;
 mod elect;
 mod entries;
+mod fenced;
 mod held_brokers;
 mod in_force;
 mod large_outage;

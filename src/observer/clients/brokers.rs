@@ -47,6 +47,8 @@ pub(crate) struct Brokers {
     /// The highest `min.insync.replicas`; `None` unless all active brokers have reported theirs.
     pub(crate) min_isr: Option<usize>,
     pub(crate) notes: Vec<String>,
+    /// Set if the brokers accept the principal, but give it no permission on the cluster.
+    pub(crate) denial: Option<Failure>,
 }
 
 /// Why a bootstrap server that responds is of no use. The message follows its address.
@@ -141,6 +143,7 @@ async fn query_at(
     };
 
     Ok(Ok(Brokers {
+        denial: denial(&pool, &targets, &all).await,
         cluster_id: cluster.id,
         addresses: cluster.controllers,
         entrance: address.clone(),
@@ -155,6 +158,28 @@ async fn query_at(
         },
         notes: Vec::from_iter(note),
     }))
+}
+
+/// Finds out whether the principal lacks DESCRIBE_CONFIGS and DESCRIBE on the cluster. With one of
+/// them, the brokers still serve, and only some checks are skipped.
+async fn denial(
+    pool: &Pool,
+    targets: &[Target],
+    settings: &BTreeMap<NodeId, Result<Layers, Reason>>,
+) -> Option<Failure> {
+    if settings.values().any(Result::is_ok) {
+        return None;
+    }
+
+    let has_denied = |to: &&Target| matches!(settings.get(&to.id), Some(Err(Reason::Denied(_))));
+    let broker = targets.iter().find(has_denied)?;
+    let directories = pool.directories(broker, false).await;
+    matches!(directories, Err(Reason::Denied(_))).then(|| {
+        FailureKind::Denied.with(
+            "The brokers of --bootstrap-server deny all queries: the principal lacks DESCRIBE and \
+             DESCRIBE_CONFIGS on the cluster",
+        )
+    })
 }
 
 /// Creates a pool for one round of queries, and the targets for the brokers at `addresses`.

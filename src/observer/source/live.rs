@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use bytes::Bytes;
+use kraftd_common::FailureKind;
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::rehearsal::RehearsalCounts;
 use kraftd_core::image::Image;
@@ -17,7 +18,9 @@ use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, ReplicaKey, Timestamp};
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::broker::Brokers;
+use kraftd_diagnosis::facts::broker::why_no_broker_serves;
 use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, controller_answers};
+use kraftd_diagnosis::facts::source::NamedSource;
 use kraftd_diagnosis::facts::source::Source;
 use kraftd_diagnosis::health::LastApplied;
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
@@ -299,7 +302,18 @@ impl Live {
             has_sampling_ended: false,
         });
         let brokers = self.measured().map(|own| own.brokers.clone());
-        facts.merge_broker_measurements(brokers.unwrap_or_default());
+        let brokers = brokers.unwrap_or_default();
+        if let Some(why) = why_no_broker_serves(&brokers)
+            && facts.source.broker_view().is_none()
+        {
+            let text = format!("No broker of --bootstrap-server serves this node: {why}");
+            let failure = FailureKind::Unreachable.with(text);
+            facts
+                .source
+                .failed_sources
+                .insert(NamedSource::Brokers, failure);
+        }
+        facts.merge_broker_measurements(brokers);
         facts
     }
 

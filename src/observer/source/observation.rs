@@ -64,21 +64,23 @@ pub enum Doubt {
     NoReport(String),
     /// A node has not applied all that the leader has committed.
     Behind,
+    /// A source that the user has named refuses or does not respond.
+    FailedSource,
 }
 
 impl Doubt {
-    /// Whether the image may lack something that the cluster's metadata has.
+    /// Whether the observation may lack something that its sources have.
     const fn is_of_content(&self) -> bool {
         match self {
             Self::NoMetadata | Self::LacksRecords | Self::TooNew => true,
-            Self::OldView(_) | Self::HiddenTopics => true,
+            Self::OldView(_) | Self::HiddenTopics | Self::FailedSource => true,
             Self::NotReady(_) | Self::Files(_) | Self::Mirror => false,
             Self::HiddenAcls | Self::NoReport(_) | Self::Behind => false,
         }
     }
 
     /// The message if this doubt prevents `can-stop` from telling which nodes are running. Hidden
-    /// topics do not: `can-stop` judges them for each node.
+    /// topics and failed sources do not: `can-stop` has its own rules for them.
     fn against_stop(&self) -> Option<&str> {
         Some(match self {
             Self::NotReady(text) | Self::OldView(text) | Self::NoReport(text) => text,
@@ -95,19 +97,21 @@ impl Doubt {
                 "Metadata records are missing, or unknown to this release of kraftd."
             }
             Self::Behind => "This node has not applied the newest records yet.",
-            Self::TooNew | Self::HiddenTopics | Self::HiddenAcls => return None,
+            Self::TooNew | Self::HiddenTopics | Self::HiddenAcls | Self::FailedSource => {
+                return None;
+            }
         })
     }
 
     /// Why the ACLs may not be those of the cluster.
     fn against_acls(&self) -> Option<&str> {
         match self {
-            Self::NotReady(text) => Some(text),
+            Self::NotReady(text) | Self::OldView(text) => Some(text),
             Self::NoMetadata | Self::LacksRecords => {
                 Some("metadata records are missing from the source")
             }
             Self::HiddenAcls => Some("the brokers do not list the ACLs"),
-            Self::Files(_) | Self::Mirror | Self::TooNew | Self::OldView(_) => None,
+            Self::Files(_) | Self::Mirror | Self::TooNew | Self::FailedSource => None,
             Self::HiddenTopics | Self::NoReport(_) | Self::Behind => None,
         }
     }
@@ -183,6 +187,9 @@ impl Observation {
             || status.is_some_and(|own| own.skipped_records.is_some())
             || read_failure.is_some_and(|why| why.kind == FailureKind::TooNew);
         all.extend(is_too_new.then_some(Doubt::TooNew));
+        if !source.failed_sources.is_empty() {
+            all.push(Doubt::FailedSource);
+        }
         all.extend(status.map_or_else(|| self.without_report(), |own| self.of_node(own)));
         all
     }
@@ -212,7 +219,8 @@ impl Observation {
         }
     }
 
-    /// Whether the image has all metadata of its source, and this release has understood it.
+    /// Whether all named sources serve, the image has all their metadata, and this release has
+    /// understood it.
     pub fn is_complete(&self) -> bool {
         !self.doubts().iter().any(Doubt::is_of_content)
     }

@@ -9,8 +9,8 @@ use kraftd_core::image::Image;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::{ErrorCode, NodeId};
 use kraftd_diagnosis::facts::meter::job::{
-    FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, PartitionProbe, QueriedOffsets, Task,
-    TransactionOffsets,
+    FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, OwnTopic, PartitionProbe, QueriedOffsets,
+    Task, TransactionOffsets,
 };
 use kraftd_shell::client::brokers::{Edge, Pool, Target};
 use tokio::task::JoinSet;
@@ -64,6 +64,7 @@ impl Runner {
             Task::FindOpenTransactions(probes) => Outcome::TransactionOffsets(Box::new(
                 self.transaction_offsets(broker, probes).await,
             )),
+            Task::ListTopics(names) => Outcome::Topics(self.own_topics(broker, names).await),
             Task::FindLateFollowers(probes) => {
                 Outcome::LogEndOffsets(self.find_late_followers(broker, probes).await)
             }
@@ -78,6 +79,16 @@ impl Runner {
         (job, outcome)
     }
 
+    async fn own_topics(&self, broker: &Target, names: &[String]) -> Result<Vec<OwnTopic>, Reason> {
+        let topics = self.pool.topics(broker, names).await?.into_iter();
+        let own_topics = topics.map(|topic| OwnTopic {
+            name: topic.name,
+            is_denied: topic.is_denied,
+            partitions: topic.partitions,
+        });
+        Ok(own_topics.collect())
+    }
+
     /// Describes the groups in `probes` at `broker`, their coordinator, and returns the error code
     /// of each. The result is `None` for a group whose partition has got another leader since the
     /// job was planned, because `NOT_COORDINATOR` is then no fault.
@@ -90,7 +101,10 @@ impl Runner {
         let codes = self.pool.groups(broker, &names).await?;
         let leaders = match probes.first() {
             Some(first) if codes.contains(&ErrorCode::NotCoordinator) => {
-                self.pool.leaders(broker, &first.partition.topic).await?
+                let topics = [first.partition.topic.to_string()];
+                let topics = self.pool.topics(broker, &topics).await?.into_iter();
+                let partitions = topics.flat_map(|topic| topic.partitions);
+                BTreeMap::from_iter(partitions.map(|listed| (listed.partition_id, listed.leader)))
             }
             _ => BTreeMap::new(),
         };

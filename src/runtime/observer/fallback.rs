@@ -102,6 +102,7 @@ impl Observer {
                 ..Status::default()
             },
             measures: sickness::measures(&self.client),
+            has_named_controllers: entrance.has_named_controllers,
             log: Arc::clone(log),
             obstacle: Arc::default(),
             http,
@@ -131,6 +132,7 @@ struct Fallback {
     identity: Status,
     settings: Arc<Settings>,
     measures: bool,
+    has_named_controllers: bool,
     /// The node that follows the log.
     log: Arc<Live>,
     /// Why the node that follows the log has not started.
@@ -340,6 +342,13 @@ impl Fallback {
     fn publish(&self, live: &Live, view: &ClientView, journal: &Journal, began: Option<Instant>) {
         let mut source = Source::from_broker_view(view.limits.clone());
         source.log_read_failure = self.why_needed();
+        if self.has_named_controllers {
+            // The observer may be catching up with a log that it can fetch again.
+            let catching_up =
+                || FailureKind::Unreachable.with("The observer has not caught up yet");
+            source.note_controller_failure(&self.why_needed().unwrap_or_else(catching_up));
+        }
+
         let published = PublishedState {
             image: view.image.clone(),
             role: RoleName::Observer,

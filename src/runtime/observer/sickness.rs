@@ -32,6 +32,8 @@ pub struct Entrance {
     pub min_isr: Option<usize>,
     /// No broker has answered yet, and only a broker can name the controllers.
     pub is_awaited: bool,
+    /// Whether the user has also named the controllers.
+    pub has_named_controllers: bool,
     /// Why the addresses of the controllers are unknown.
     pub why_hidden: Option<Failure>,
 }

@@ -23,12 +23,15 @@ const INVALID_REQUEST: i16 = 42;
 const UNKNOWN_TOPIC: i16 = 3;
 const TOPIC_DENIED: i16 = 29;
 const DENIED: i16 = 31;
-/// With their highest versions, as in Kafka 4.0.
+/// The permission type of an ACL.
+const DENY: i8 = 2;
+/// With their highest versions, as in Kafka 4.0. DescribeQuorum is older, and so has no addresses:
+/// a client that names only brokers does not find the controllers.
 const APIS: [(ApiKey, i16); 11] = [
     (ApiKey::Metadata, 12),
     (ApiKey::DescribeAcls, 3),
     (ApiKey::ListPartitionReassignments, 0),
-    (ApiKey::DescribeQuorum, 2),
+    (ApiKey::DescribeQuorum, 1),
     (ApiKey::Fetch, 17),
     (ApiKey::ListOffsets, 7),
     (ApiKey::ApiVersions, 4),
@@ -46,7 +49,10 @@ pub(super) struct Broker {
     pub advertised_port: u16,
     /// It asks to be fenced, and keeps answering.
     pub is_fenced: bool,
-    /// Its metadata does not advance.
+    /// It is fenced once [`Brokers::cut_off`] is called, and never learns that. It has the only
+    /// replica of a partition.
+    pub is_cut_off: bool,
+    /// Its metadata does not advance, and lacks the ACLs that deny something.
     pub is_stale: bool,
     /// Its metadata is of a quorum with a longer log.
     pub is_ahead: bool,
@@ -74,6 +80,7 @@ impl Broker {
             port,
             advertised_port: port,
             volumes: 1,
+            is_cut_off: false,
             is_stale: false,
             is_ahead: false,
             denies: false,
@@ -101,6 +108,9 @@ struct Shared {
     leader: Mutex<u16>,
     metadata_end: AtomicI64,
     has_ended: AtomicBool,
+    has_cut_off: AtomicBool,
+    /// Changes how each broker answers.
+    change: Mutex<fn(&mut Broker)>,
     unanswered: AtomicUsize,
 }
 
@@ -117,10 +127,20 @@ impl Brokers {
             assert!(!shared.call(1, &beat).is_fenced);
             let beat = beat.with_want_fence(broker.is_fenced);
             let (server, follower) = (Arc::clone(&shared), Arc::clone(&shared));
+            let is_cut_off = broker.is_cut_off;
             thread::spawn(move || server.accept(&broker, &listener));
-            thread::spawn(move || follower.follow(&beat))
+            thread::spawn(move || follower.follow(&beat, is_cut_off))
         }));
         Self { shared, followers }
+    }
+
+    pub(super) fn cut_off(&self) {
+        self.shared.has_cut_off.store(true, Relaxed);
+    }
+
+    /// From now on, each broker answers as it would after `change`. This replaces earlier changes.
+    pub(super) fn answer_as_after(&self, change: fn(&mut Broker)) {
+        *self.shared.change.lock().unwrap() = change;
     }
 
     pub(super) fn stop(&self) {
@@ -162,6 +182,8 @@ impl Shared {
             leader: Mutex::new(leader),
             metadata_end: AtomicI64::new(0),
             has_ended: AtomicBool::new(false),
+            has_cut_off: AtomicBool::new(false),
+            change: Mutex::new(|_| ()),
             unanswered: AtomicUsize::new(0),
         }
     }
@@ -174,9 +196,15 @@ impl Shared {
         call(self.connect(), version, request).expect("a response")
     }
 
-    fn follow(&self, beat: &m::BrokerHeartbeatRequest) {
+    fn follow(&self, beat: &m::BrokerHeartbeatRequest, is_cut_off: bool) {
         let (mut end, mut epoch) = (0, 0);
         while !self.has_ended.load(Relaxed) {
+            // The sessions are too long to wait for their end.
+            if is_cut_off && self.has_cut_off.load(Relaxed) {
+                self.call(1, &beat.clone().with_want_fence(true));
+                return;
+            }
+
             let mut request = fetch(beat.broker_id.0, end).with_max_wait_ms(500);
             let partition = &mut request.topics[0].partitions[0];
             partition.current_leader_epoch = epoch;
@@ -215,6 +243,8 @@ impl Shared {
         m::RequestHeader::decode(&mut frame, key.request_header_version(version)).ok()?;
         let header = m::ResponseHeader::default().with_correlation_id(start.get_i32());
         let header = encoded(&header, key.response_header_version(version));
+        let broker = &mut broker.clone();
+        self.change.lock().unwrap()(broker);
         if broker.is_isolated && key == ApiKey::DescribeQuorum {
             self.unanswered.fetch_add(1, Relaxed);
             return Some(());
@@ -243,12 +273,21 @@ impl Shared {
                 version,
             ),
             ApiKey::DescribeQuorum => self.forward::<m::DescribeQuorumRequest>(version, body)?,
-            ApiKey::DescribeAcls => self.forward::<m::DescribeAclsRequest>(version, body)?,
+            ApiKey::DescribeAcls => {
+                let request = m::DescribeAclsRequest::decode(body, version).ok()?;
+                let mut response = self.call(version, &request);
+                for resource in &mut response.resources {
+                    resource
+                        .acls
+                        .retain(|acl| !own.is_stale || acl.permission_type != DENY);
+                }
+                encoded(&response, version)
+            }
             ApiKey::ListPartitionReassignments => {
                 self.forward::<m::ListPartitionReassignmentsRequest>(version, body)?
             }
             ApiKey::DescribeCluster => encoded(
-                &self.cluster(&Decodable::decode(body, version).ok()?),
+                &self.cluster(own, &Decodable::decode(body, version).ok()?),
                 version,
             ),
             ApiKey::DescribeLogDirs => encoded(&own.directories(), version),
@@ -272,9 +311,14 @@ impl Shared {
 
     fn metadata(&self, own: &Broker, request: m::MetadataRequest) -> m::MetadataResponse {
         let partitions = assignment(&self.brokers).map(|(index, replicas)| {
+            let leader = self
+                .brokers
+                .iter()
+                .find(|broker| broker.id == replicas[0].0);
+            let is_offline = leader.is_some_and(|leader| own.sees_as_fenced(leader));
             m::metadata_response::MetadataResponsePartition::default()
                 .with_partition_index(index)
-                .with_leader_id(replicas[0])
+                .with_leader_id(if is_offline { (-1).into() } else { replicas[0] })
                 .with_leader_epoch(0)
                 .with_isr_nodes(replicas.clone())
                 .with_replica_nodes(replicas)
@@ -321,15 +365,19 @@ impl Shared {
             })
     }
 
-    fn cluster(&self, request: &m::DescribeClusterRequest) -> m::DescribeClusterResponse {
+    fn cluster(
+        &self,
+        own: &Broker,
+        request: &m::DescribeClusterRequest,
+    ) -> m::DescribeClusterResponse {
         let brokers = self
             .brokers
             .iter()
-            .filter(|broker| !broker.is_fenced || request.include_fenced_brokers)
+            .filter(|broker| !own.sees_as_fenced(broker) || request.include_fenced_brokers)
             .map(|broker| {
                 m::describe_cluster_response::DescribeClusterBroker::default()
                     .with_broker_id(broker.id.into())
-                    .with_is_fenced(broker.is_fenced)
+                    .with_is_fenced(own.sees_as_fenced(broker))
                     .with_host(HOST.into())
                     .with_port(broker.advertised_port.into())
             });
@@ -340,6 +388,10 @@ impl Shared {
 }
 
 impl Broker {
+    const fn sees_as_fenced(&self, other: &Self) -> bool {
+        other.is_fenced || (other.is_cut_off && !self.is_cut_off)
+    }
+
     fn directories(&self) -> m::DescribeLogDirsResponse {
         let volumes = (0..self.volumes).map(|number| {
             let total = (100 + number) * GIB;
@@ -387,14 +439,11 @@ impl Broker {
 pub(super) fn assignment(brokers: &[Broker]) -> impl Iterator<Item = (i32, Vec<m::BrokerId>)> {
     let ids = brokers
         .iter()
-        .filter(|broker| !broker.is_fenced)
+        .filter(|broker| !broker.is_fenced && !broker.is_cut_off)
         .map(|broker| broker.id.into());
-    (0..4).map(move |index| {
-        (
-            index,
-            ids.clone().cycle().skip(index as usize).take(3).collect(),
-        )
-    })
+    let replicated = (0..4).map(move |start| ids.clone().cycle().skip(start).take(3).collect());
+    let cut_off = brokers.iter().filter(|broker| broker.is_cut_off);
+    (0..).zip(replicated.chain(cut_off.map(|broker| vec![broker.id.into()])))
 }
 
 fn empty_logs(request: m::ListOffsetsRequest) -> m::ListOffsetsResponse {

@@ -66,8 +66,7 @@ fn log_of_a_deleted_topic_is_not_hidden_and_the_healthy_answer_is_short() {
         ..HEALTHY
     });
     await_answer(&site, "status", "", r#""verdict":"healthy""#);
-    let [controller, broker] = &site.client_options;
-    let text = output(&["status", controller, broker]).out;
+    let text = output(&["status", &site.client_options[0]]).out;
     let lines = Vec::from_iter(text.lines().take_while(|line| !line.is_empty()));
     let (not_covered, others) = lines.split_last().unwrap();
     assert!(
@@ -170,7 +169,7 @@ fn brokers_without_a_quorum_are_an_outage_and_get_one_query_each() {
 }
 
 #[test]
-fn observer_takes_the_log_once_the_controllers_answer() {
+fn commands_say_that_their_answers_come_from_a_broker() {
     let site = Site::start(HEALTHY);
     let page = site.client(View::ClientObserver).unwrap();
     page.await_text("/metrics", "\nkraftd_view_incomplete 0")
@@ -178,7 +177,6 @@ fn observer_takes_the_log_once_the_controllers_answer() {
     page.get("/").assert(200, "seen through the brokers");
     page.get("/api/v1/image/topics")
         .assert(503, "needs the metadata log");
-    let [controller, broker] = &site.client_options;
     for (words, text) in [
         (&["quorum"][..], "forwarded by a broker"),
         (&["history"], "The history needs the metadata log"),
@@ -187,9 +185,28 @@ fn observer_takes_the_log_once_the_controllers_answer() {
             "the ACLs were read from a broker",
         ),
     ] {
-        let ended = output(&[words, &[controller, broker]].concat());
+        let ended = output(&[words, &[&site.client_options[0]]].concat());
         assert!(format!("{ended:?}").contains(text), "{ended:?}");
     }
+}
+
+#[test]
+fn named_controllers_are_missed_until_they_answer() {
+    let site = Site::start(Setup {
+        names_closed_port: true,
+        ..HEALTHY
+    });
+    let refusal = "The controllers of --bootstrap-controller do not serve the metadata log";
+    await_answer(&site, "can-stop", "node=13", refusal);
+    await_answer(&site, "status", "", refusal);
+    for view in [View::ClientCommand, View::ClientObserver] {
+        let status = site.document(view, "status", "");
+        assert_eq!(status["verdict"], "unknown", "{status:#}");
+        assert_eq!(status["complete"], false);
+    }
+    let page = site.client(View::ClientObserver).unwrap();
+    page.await_text("/metrics", "\nkraftd_view_incomplete 1");
+
     relay(site.closed_port, site.leader_port());
     page.await_text("/", "seen by an observer");
     page.get("/api/v1/image/topics").assert(200, "orders");

@@ -3,6 +3,7 @@
 mod accepted;
 pub(in crate::program) mod broker;
 mod clients_port;
+mod less_evidence;
 mod site;
 
 use std::collections::BTreeSet;
@@ -81,23 +82,19 @@ fn has_false_premise(status: &Value) -> bool {
 impl Scene {
     /// The first answer of this view that does not fit the scene.
     fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
-        let mut status = site.document(view, "status", "");
+        let status = site.document(view, "status", "");
         let lacks_log = matches!(view, View::ClientCommand | View::ClientObserver);
-        // Without the leader's report, a command also names the controller that it has tried.
-        if view == View::ClientCommand && site.brokers[0].denies {
-            let findings = status["findings"].as_array_mut().unwrap();
-            findings.retain(|found| found["check"] != "unreachable");
-        }
         // Without --bootstrap-server, a command still probes the registered listeners.
         let probes = view == View::Command && self.problems == ["listener-unreachable"];
         let has_brokers = view == View::CommandWithBrokers || lacks_log;
         let is_blind = self.is_of_clients && !has_brokers && !probes;
+        let is_denied = has_brokers && site.brokers[0].denies;
         let expected = self
             .without_log
-            .filter(|_| lacks_log)
+            .filter(|_| lacks_log || is_denied)
             .unwrap_or(self.problems);
         let expected = BTreeSet::from_iter(expected.iter().copied().filter(|_| !is_blind));
-        let is_complete = !(lacks_log && self.is_incomplete);
+        let is_complete = !(is_denied || (lacks_log && self.is_incomplete));
         if problems(&status) != expected
             || has_false_premise(&status)
             || status["complete"] != is_complete
@@ -130,7 +127,7 @@ impl Scene {
         let admits_gap = stop["text"]
             .to_string()
             .contains("connections between voters");
-        let expected = if lacks_log && site.brokers[0].denies {
+        let expected = if is_denied {
             "unknown"
         } else if self.can_leader_stop || (lacks_log && admits_gap) {
             "yes"
@@ -311,6 +308,40 @@ fn heartbeats_that_are_rarer_than_the_session() {
         ..CALM
     };
     scene.play();
+}
+
+#[test]
+fn fenced_broker_that_still_leads_cannot_stop() {
+    let site = Site::start(Setup {
+        brokers: |[.., last]| last.is_cut_off = true,
+        ..HEALTHY
+    });
+    let service = "its own Metadata response names it as the leader of orders-4";
+
+    // Only a view with access to the brokers can ask that broker.
+    for (view, answer, text) in [
+        (View::CommandWithBrokers, "no", service),
+        (View::ClientCommand, "no", service),
+        (View::Leader, "no", service),
+        (View::Observer, "no", service),
+        (View::Command, "unknown", "is fenced, but seems to run"),
+    ] {
+        let mut stop = Value::Null;
+        let is_right = poll(WAIT_MAX, || {
+            stop = site.document(view, "can-stop", "node=14");
+            (stop["answer"] == answer && stop["text"].to_string().contains(text)).then_some(())
+        });
+        assert!(is_right.is_some(), "{view:?}: {stop:#}");
+    }
+
+    let status = site.document(View::CommandWithBrokers, "status", "");
+    let finding = &status["findings"][0];
+    assert_eq!(status["partitions"]["offline"], 1);
+    assert_eq!(finding["severity"], "critical");
+    assert!(
+        finding["advice"].to_string().contains(service),
+        "{status:#}"
+    );
 }
 
 #[test]

@@ -22,13 +22,19 @@ pub(super) struct Setup {
     /// Changes the ports of the voters in the file of voter 2. Gets the id of the other follower.
     pub last_voter: fn(&mut Vec<u16>, usize),
     pub brokers: fn(&mut [Broker; 4]),
+    /// More lines for the files of all voters.
+    pub voters: &'static str,
     pub observer: &'static [&'static str],
+    /// Whether the views from the brokers also name a controller, at [`Site::closed_port`].
+    pub names_closed_port: bool,
 }
 
 pub(super) const HEALTHY: Setup = Setup {
     last_voter: |_, _| (),
     brokers: |_| (),
+    voters: "",
     observer: &[],
+    names_closed_port: false,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,9 +64,9 @@ pub(super) const VIEWS: [View; 8] = [
 pub(super) struct Site {
     pub brokers: [Broker; 4],
     pub leader: usize,
-    /// The only address of a controller in `client_options`.
     pub closed_port: u16,
-    pub client_options: [String; 2],
+    /// The addresses for the views from the brokers.
+    pub client_options: Vec<String>,
     client_observer: Observer,
     /// Dropped before the voters.
     pub running: Brokers,
@@ -75,10 +81,10 @@ struct Observer {
 }
 
 impl Observer {
-    fn start(address: &str, options: &[&str]) -> Self {
+    fn start(addresses: &[String], options: &[&str]) -> Self {
         let ((client, _), dir) = (Client::new(""), tempfile::tempdir().unwrap());
-        let mut command = kraftd(&["observe", "--dir=data", "--http", &client.address, address]);
-        let process = serve(command.args(options).current_dir(&dir));
+        let mut command = kraftd(&["observe", "--dir=data", "--http", &client.address]);
+        let process = serve(command.args(addresses).args(options).current_dir(&dir));
         process.output.await_line("HTTP listens");
         client.await_text("/", "orders");
         Self {
@@ -91,8 +97,13 @@ impl Observer {
 
 impl Site {
     pub(super) fn start(setup: Setup) -> Self {
+        Self::start_with(setup, setup.brokers)
+    }
+
+    /// Like [`Self::start`], with a closure in place of [`Setup::brokers`].
+    pub(super) fn start_with(setup: Setup, change_brokers: impl FnOnce(&mut [Broker; 4])) -> Self {
         let mut ports = Vec::from([(); 3].map(|()| free_port()));
-        let lines = [PATIENT, AUTHORIZER, SUPER_USERS].join("\n");
+        let lines = [PATIENT, AUTHORIZER, SUPER_USERS, setup.voters].join("\n");
         let mut voters = Vec::from([0, 1].map(|id| voter(id, &ports, &lines)));
         for (_, client) in &voters {
             client.await_text("/readyz", READY);
@@ -103,7 +114,7 @@ impl Site {
         voters.push(voter(2, &ports, &lines));
         let file = [AUTHORIZER, "min.insync.replicas=1"];
         let mut brokers = [11, 12, 13, 14].map(|id| Broker::new(id, &file));
-        (setup.brokers)(&mut brokers);
+        change_brokers(&mut brokers);
         let running = Brokers::start(&brokers, ports[leader]);
         let replicas = assignment(&brokers).map(|(index, ids)| {
             CreatableReplicaAssignment::default()
@@ -118,17 +129,19 @@ impl Site {
         let request = m::CreateTopicsRequest::default().with_topics(vec![topic]);
         let (active, _) = &voters[leader];
         assert_eq!(active.call(7, &request).topics[0].error_code, 0);
+        running.cut_off();
+
         let address = format!("--bootstrap-controller={HOST}:{}", ports[leader]);
         let closed_port = free_port();
-        let client_options = [
-            format!("--bootstrap-controller={HOST}:{closed_port}"),
-            format!("--bootstrap-server={HOST}:{}", brokers[0].port),
-        ];
+        let mut client_options = vec![format!("--bootstrap-server={HOST}:{}", brokers[0].port)];
+        if setup.names_closed_port {
+            client_options.push(format!("--bootstrap-controller={HOST}:{closed_port}"));
+        }
         Self {
-            client_observer: Observer::start(&client_options[0], &[&client_options[1]]),
+            client_observer: Observer::start(&client_options, &[]),
             client_options,
             closed_port,
-            observer: Observer::start(&address, setup.observer),
+            observer: Observer::start(&[address], setup.observer),
             running,
             brokers,
             leader,
@@ -136,9 +149,13 @@ impl Site {
         }
     }
 
-    pub(super) fn leader_port(&self) -> u16 {
+    pub(super) fn active_controller(&self) -> &Kraftd {
         let (leader, _) = &self.voters[self.leader];
-        leader.node.port
+        leader
+    }
+
+    pub(super) fn leader_port(&self) -> u16 {
+        self.active_controller().node.port
     }
 
     /// `None` for a command.
@@ -159,16 +176,14 @@ impl Site {
         if let Some(client) = self.client(view) {
             return client.get(&format!("/api/v1/{question}?{option}")).json();
         }
-        let port = if view == View::ClientCommand {
-            self.closed_port
-        } else {
-            self.leader_port()
-        };
-        let controller = format!("--bootstrap-controller={HOST}:{port}");
-        let broker = format!("--bootstrap-server={HOST}:{}", self.brokers[0].port);
+        let controller = format!("--bootstrap-controller={HOST}:{}", self.leader_port());
         let flag = format!("--{option}");
-        let mut words = vec![question, "--json", &controller];
-        words.extend((view != View::Command).then_some(&*broker));
+        let mut words = vec![question, "--json"];
+        match view {
+            View::Command => words.push(&controller),
+            View::CommandWithBrokers => words.extend([&*controller, &self.client_options[0]]),
+            _ => words.extend(self.client_options.iter().map(String::as_str)),
+        }
         words.extend((!option.is_empty()).then_some(&*flag));
         let ended = output(&words);
         serde_json::from_str(&ended.out).unwrap_or_else(|_| panic!("{ended:?}"))

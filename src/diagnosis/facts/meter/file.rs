@@ -93,7 +93,9 @@ impl Gauge for BrokerConfigGauge {
         self.cut_off = None;
         if is_fenced {
             self.port_symptom = result.as_ref().err().and_then(Reason::symptom);
-            if has_answered {
+            // Only a running process can reject this client.
+            let is_rejected = matches!(&result, Err(Reason::Failed(call)) if call.is_rejection);
+            if has_answered || is_rejected {
                 let controllers_property = result
                     .as_ref()
                     .ok()

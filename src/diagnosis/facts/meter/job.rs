@@ -8,6 +8,7 @@ use kraftd_common::layers::{Described, Question};
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::queried_partition;
 use kraftd_core::image::{FoundPartition, PartitionKey};
+use kraftd_core::records::PartitionRecord;
 use kraftd_core::types::log_end::QueriedPartition;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
@@ -109,6 +110,8 @@ pub enum Task {
     /// Find open transactions. Read the partitions' high watermarks and last stable offsets. For
     /// the partitions with an open transaction, also read the log start offsets.
     FindOpenTransactions(Vec<PartitionProbe>),
+    /// Read these topics from the broker's Metadata response.
+    ListTopics(Vec<String>),
 }
 
 /// A made-up group name with which to test a coordinator, and the partition of `__consumer_offsets`
@@ -157,6 +160,14 @@ impl PartitionProbe {
     }
 }
 
+/// A topic as a broker shows it to clients.
+pub struct OwnTopic {
+    pub name: String,
+    /// Whether the principal lacks DESCRIBE on the topic, which then has no partitions.
+    pub is_denied: bool,
+    pub partitions: Vec<PartitionRecord>,
+}
+
 /// The result of a [`Task`].
 pub enum Outcome {
     Disks(Result<Vec<Directory>, Reason>),
@@ -168,6 +179,7 @@ pub enum Outcome {
     /// partition.
     Groups(Result<Vec<Option<ErrorCode>>, Reason>),
     TransactionOffsets(Box<TransactionOffsets>),
+    Topics(Result<Vec<OwnTopic>, Reason>),
 }
 
 impl Outcome {
@@ -179,7 +191,8 @@ impl Outcome {
             | Self::Configs(_)
             | Self::Connected(_)
             | Self::ResponseMs(_)
-            | Self::Groups(_) => None,
+            | Self::Groups(_)
+            | Self::Topics(_) => None,
         }
     }
 }

@@ -18,6 +18,7 @@ pub mod job;
 mod lateness;
 mod replication;
 mod responses;
+mod service;
 mod transactions;
 mod trend;
 mod visits;
@@ -79,6 +80,7 @@ gauges! {
     transactions: transactions::TransactionGauge,
     in_force: in_force::EffectiveConfigGauge,
     responses: responses::ResponseTimeGauge,
+    service: service::ServiceGauge,
 }
 
 /// The gauges of one broker, with the broker epoch and phase to which their measurements belong.

@@ -1,6 +1,5 @@
 //! Requests for a broker's copy of the metadata: topics, fenced brokers and ACLs.
 
-use std::collections::BTreeMap;
 use std::slice::from_ref;
 
 use kafka_protocol::messages as m;
@@ -23,6 +22,7 @@ const ANY: i8 = 1;
 /// A topic in the response to Metadata, which lacks the eligible leader replicas.
 pub struct ListedTopic {
     pub name: String,
+    pub is_denied: bool,
     pub partitions: Vec<PartitionRecord>,
 }
 
@@ -42,6 +42,7 @@ impl ListedTopic {
         partitions.sort_unstable_by_key(|partition| partition.partition_id);
         Some(Self {
             name: topic.name?.to_string(),
+            is_denied: topic.error_code == ErrorCode::TopicAuthorizationFailed.code(),
             partitions,
         })
     }
@@ -89,24 +90,17 @@ impl Connection {
 
     /// Those of `names` on which the user lacks DESCRIBE, whether such a topic exists or not.
     pub async fn list_denied(&mut self, names: &[String]) -> Result<Vec<String>, PeerError> {
-        let topics = self.list_named(names).await?.topics.into_iter();
-        let code = ErrorCode::TopicAuthorizationFailed.code();
-        let denied = topics.filter(|topic| topic.error_code == code);
-        Ok(denied
-            .filter_map(|topic| Some(topic.name?.to_string()))
-            .collect())
+        let topics = self.list_these_topics(names).await?.into_iter();
+        let denied = topics.filter(|topic| topic.is_denied);
+        Ok(denied.map(|topic| topic.name).collect())
     }
 
-    /// The leader of each partition of `topic`, by partition index.
-    pub(super) async fn list_leaders(
+    pub(super) async fn list_these_topics(
         &mut self,
-        topic: &str,
-    ) -> Result<BTreeMap<i32, i32>, PeerError> {
-        let topics = self.list_named(&[topic.to_owned()]).await?.topics;
-        let all = topics.iter().flat_map(|topic| &topic.partitions);
-        Ok(all
-            .map(|listed| (listed.partition_index, listed.leader_id.0))
-            .collect())
+        names: &[String],
+    ) -> Result<Vec<ListedTopic>, PeerError> {
+        let topics = self.list_named(names).await?.topics.into_iter();
+        Ok(topics.filter_map(ListedTopic::of).collect())
     }
 
     /// Those of `names` on which the user may not do `operation`. The response has a bit for each

@@ -1,18 +1,22 @@
 //! Whether the process of a broker answers on a listener. This needs no credentials: a broker
 //! answers ApiVersions before a login, and a TLS ClientHello before it asks for a certificate.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
+use kraftd_core::image::Broker;
 use kraftd_core::records::Endpoint;
+use kraftd_core::types::NodeId;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, ContentType, RootCertStore};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use crate::client::TOOLS_ID;
@@ -46,6 +50,18 @@ pub(super) async fn probe(endpoint: &Endpoint) -> anyhow::Result<()> {
         }
     };
     timeout_at(deadline, exchange).await.context("no answer")?
+}
+
+/// Those of `brokers` for which a process answers on one of their listeners.
+pub async fn answering_brokers(brokers: &[&Broker]) -> BTreeSet<NodeId> {
+    let mut probes = JoinSet::new();
+    for broker in brokers {
+        for endpoint in broker.endpoints.iter().cloned() {
+            let id = broker.id;
+            probes.spawn(async move { probe(&endpoint).await.is_ok().then_some(id) });
+        }
+    }
+    probes.join_all().await.into_iter().flatten().collect()
 }
 
 /// Sends a ClientHello, and expects the first record of the server's handshake. The rest of the

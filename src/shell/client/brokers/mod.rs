@@ -31,6 +31,7 @@ use tokio::runtime::Handle;
 
 pub use self::client::{BrokerClient, Recipient, address_of};
 pub use self::listeners::probe_listeners;
+pub use self::liveness::answering_brokers;
 pub use self::pool::{PARALLEL_QUERIES_MAX, Pool, Target};
 pub use self::probe::{closed_brokers, port_states};
 pub use self::queries::BROKER_TIMEOUT;

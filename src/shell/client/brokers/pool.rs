@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::client::{BrokerClient, FailedQuery, Recipient, address_of};
+use super::cluster::ListedTopic;
 use super::log_ends::{self, Identified};
 use crate::client::peer::connection::Connection;
 use crate::client::peer::errors::PeerError;
@@ -221,10 +222,10 @@ impl Pool {
         self.finish(to, open, result)?
     }
 
-    /// The leader of each partition of a topic, as the broker knows it now.
-    pub async fn leaders(&self, to: &Target, topic: &str) -> Result<BTreeMap<i32, i32>, Reason> {
+    /// The topics with these names, as the broker knows them now.
+    pub async fn topics(&self, to: &Target, names: &[String]) -> Result<Vec<ListedTopic>, Reason> {
         let mut open = self.take(to).await?;
-        let result = open.connection.list_leaders(topic).await;
+        let result = open.connection.list_these_topics(names).await;
         self.finish(to, open, result)
     }
 

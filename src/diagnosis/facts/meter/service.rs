@@ -1,0 +1,112 @@
+//! Asks a fenced broker whether it still serves partitions that the controller takes for offline.
+
+use std::collections::BTreeSet;
+
+use kraftd_common::reason::{Reason, Right};
+use kraftd_core::image::BrokerPhase;
+use kraftd_core::types::{Instant, PartitionId};
+
+use super::gauge::{Gauge, GaugeContext, MeasuringWait};
+use super::job::{Outcome, OwnTopic, Task};
+use crate::facts::broker::{BrokerFacts, Service};
+use crate::facts::fact::Fact;
+use crate::facts::listed::PartitionName;
+
+/// A query names topics until they have this many partitions. A broker that knows of its fencing
+/// shows that in any one of them.
+const SAMPLE_PARTITIONS: usize = 1_000;
+
+/// Reads the Metadata response of one fenced broker.
+#[derive(Default)]
+pub(super) struct ServiceGauge {
+    service: Fact<Service>,
+    next_query_at: Instant,
+}
+
+/// A sample of the topics that have an offline partition with a replica on the broker.
+fn offline_topics(context: &GaugeContext<'_>) -> Vec<String> {
+    let partitions = context.image.partitions_without_leader();
+
+    let mut names = BTreeSet::new();
+    let mut partition_count = 0;
+    for partition in partitions.filter(|partition| partition.state.has_replica(context.broker)) {
+        if names.insert(partition.topic.name()) {
+            partition_count += partition.topic.partition_count();
+        }
+        if partition_count >= SAMPLE_PARTITIONS {
+            break;
+        }
+    }
+    names.into_iter().map(str::to_owned).collect()
+}
+
+/// Compares the broker's own view of `topics` with the metadata.
+fn service_in(topics: Vec<OwnTopic>, context: &GaugeContext<'_>) -> Fact<Service> {
+    let mut service = Service::new();
+    let mut gap = None;
+    for own_topic in topics {
+        let Some(topic) = context.image.topic_by_name(&own_topic.name) else {
+            continue;
+        };
+        if own_topic.is_denied {
+            gap = Some(Reason::Denied(Right::DescribeTopics));
+        }
+
+        for own in own_topic.partitions {
+            let index = PartitionId(own.partition_id);
+            let is_offline = topic
+                .partition(index)
+                .is_some_and(|state| state.leader() < 0);
+            if is_offline && own.leader >= 0 && own.isr.contains(&context.broker) {
+                let example = || PartitionName::of(topic, index);
+                service.entry(own.leader).or_insert_with(example);
+            }
+        }
+    }
+    Fact::new(service, gap)
+}
+
+impl Gauge for ServiceGauge {
+    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+        (context.phase == BrokerPhase::Fenced).then_some(self.next_query_at)
+    }
+
+    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+        let topics = offline_topics(context);
+        self.next_query_at = context.now.plus_ms(context.query_interval_ms);
+
+        // A partition with a leader has clients and followers elsewhere, whatever this broker
+        // believes.
+        if topics.is_empty() {
+            self.service = Fact::Missing(Reason::Other("no partition is offline".to_owned()));
+            return None;
+        }
+        Some(Task::ListTopics(topics))
+    }
+
+    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+        if let Outcome::Topics(result) = outcome {
+            self.service = result.map_or_else(Fact::Missing, |topics| service_in(topics, context));
+        }
+    }
+
+    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
+        facts.service = self.service.clone();
+    }
+
+    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
+        *self = Self::default();
+    }
+
+    fn retry_by(&mut self, time: Instant) {
+        self.next_query_at = self.next_query_at.min(time);
+    }
+
+    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+        if context.phase == BrokerPhase::Fenced && self.service == Fact::default() {
+            MeasuringWait::Long
+        } else {
+            MeasuringWait::No
+        }
+    }
+}
