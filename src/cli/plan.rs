@@ -239,6 +239,8 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool, bootstrap: Bootstr
 
     let size = if has_sizes {
         format!("The data to copy is {}.", bytes(total))
+    } else if args.source.fetch.remote.bootstrap_server.is_some() {
+        "The plan counts replicas, not bytes: the brokers have reported no sizes.".to_owned()
     } else {
         "The plan counts replicas, not bytes: pass --bootstrap-server to include sizes and \
          free disk space."

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use kraftd_common::FailureKind;
 use kraftd_diagnosis::ClusterFacts;
+use kraftd_diagnosis::facts::source::NamedSource;
 use kraftd_diagnosis::facts::voter::Answer;
 
 use super::collect::{Collector, now, sleep};
@@ -174,7 +175,7 @@ pub(super) fn is_client_rejected(answers: &[Answer]) -> bool {
 /// Whether only another client config, permission or release lets a command use its sources.
 pub(super) fn is_metadata_barred(facts: &ClusterFacts) -> bool {
     let source = &facts.source;
-    if source.is_refused() {
+    if source.has_refused(NamedSource::Controllers) {
         return true;
     }
 

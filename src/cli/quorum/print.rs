@@ -169,6 +169,9 @@ pub(super) fn text(
 
     let headline = match (quorum.most_current_view(), quorum.leader()) {
         (None, _) => format!("No controller could be queried at {time}"),
+        (_, None) if findings.iter().any(|found| found.check == Check::Denied) => {
+            format!("Cluster {cluster} at {time}: leader unknown, {state}")
+        }
         (_, None) if quorum.is_outside_network => {
             format!("Cluster {cluster} at {time}: no leader reached, {state}")
         }

@@ -104,15 +104,12 @@ impl Source {
             .insert(NamedSource::Controllers, failure.kind.with(text));
     }
 
-    /// Whether a named source has refused this client, so that waiting cannot help.
-    pub fn is_refused(&self) -> bool {
-        let mut failures = self.failed_sources.values();
-        failures.any(|failure| {
-            !matches!(
-                failure.kind,
-                FailureKind::Unreachable | FailureKind::Rejected
-            )
-        })
+    /// Whether this source has failed in a way that only another client config, permission or
+    /// release can end.
+    pub fn has_refused(&self, named: NamedSource) -> bool {
+        let transient_kinds = [FailureKind::Unreachable, FailureKind::Rejected];
+        let failure = self.failed_sources.get(&named);
+        failure.is_some_and(|failure| !transient_kinds.contains(&failure.kind))
     }
 
     pub const fn has_metadata(&self) -> bool {

@@ -26,7 +26,10 @@ pub(super) fn failed_source_objection(
         let is_silent = failure.kind == FailureKind::Unreachable;
         !(**named == NamedSource::Brokers && is_silent && follows_all_brokers)
     })?;
-    Some(Objection::unknown(format!("{failure}."), named.advice()).final_if(source.is_refused()))
+    Some(
+        Objection::unknown(format!("{failure}."), named.advice())
+            .final_if(source.has_refused(*named)),
+    )
 }
 
 /// Answers "unknown" if the brokers may have hidden a replica on one of the `nodes`, or a

@@ -1,6 +1,9 @@
 //! Three voters, four mock brokers and an observer, and the views that people have of them.
 
 use kafka_protocol::messages as m;
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use serde_json::Value;
 
@@ -95,6 +98,37 @@ impl Observer {
     }
 }
 
+fn create_orders(controller: &Kraftd, brokers: &[Broker]) {
+    let name = m::TopicName("orders".into());
+
+    // All partitions of a new topic must have equally many replicas.
+    let padding = brokers.iter().map(|broker| broker.id.into());
+    let padded = assignment(brokers).map(|(index, ids)| {
+        CreatableReplicaAssignment::default()
+            .with_partition_index(index)
+            .with_broker_ids(ids.into_iter().chain(padding.clone()).take(3).collect())
+    });
+    let topic = CreatableTopic::default()
+        .with_name(name.clone())
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
+        .with_assignments(padded.collect());
+    let request = m::CreateTopicsRequest::default().with_topics(vec![topic]);
+    assert_eq!(controller.call(7, &request).topics[0].error_code, 0);
+
+    for (index, ids) in assignment(brokers).filter(|(_, ids)| ids.len() < 3) {
+        let partition = ReassignablePartition::default()
+            .with_partition_index(index)
+            .with_replicas(Some(ids));
+        let topic = ReassignableTopic::default()
+            .with_name(name.clone())
+            .with_partitions(vec![partition]);
+        let request = m::AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+        let response = controller.call(0, &request);
+        assert_eq!(response.responses[0].partitions[0].error_code, 0);
+    }
+}
+
 impl Site {
     pub(super) fn start(setup: Setup) -> Self {
         Self::start_with(setup, setup.brokers)
@@ -116,19 +150,8 @@ impl Site {
         let mut brokers = [11, 12, 13, 14].map(|id| Broker::new(id, &file));
         change_brokers(&mut brokers);
         let running = Brokers::start(&brokers, ports[leader]);
-        let replicas = assignment(&brokers).map(|(index, ids)| {
-            CreatableReplicaAssignment::default()
-                .with_partition_index(index)
-                .with_broker_ids(ids)
-        });
-        let topic = CreatableTopic::default()
-            .with_name(m::TopicName("orders".into()))
-            .with_num_partitions(-1)
-            .with_replication_factor(-1)
-            .with_assignments(replicas.collect());
-        let request = m::CreateTopicsRequest::default().with_topics(vec![topic]);
         let (active, _) = &voters[leader];
-        assert_eq!(active.call(7, &request).topics[0].error_code, 0);
+        create_orders(active, &brokers);
         running.cut_off();
 
         let address = format!("--bootstrap-controller={HOST}:{}", ports[leader]);
