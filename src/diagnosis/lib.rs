@@ -67,7 +67,7 @@
 //! | effective configs that differ from the log | `checks/in_force.rs` | `findings` |
 //! | configs that conflict between nodes | `checks/conflicts.rs` | `findings` |
 //! | broker configs that break clients | `checks/limits.rs` | `findings` |
-//! | an incomplete `controller.quorum.voters` | `checks/voter_lists.rs` | `finding` |
+//! | a broker's outdated or incomplete list of controllers | `checks/voter_lists.rs` | `findings` |
 //! | nodes that the first ACL would lock out | `checks/first_acl.rs` | `finding` |
 //! | feature levels and upgrades | `checks/upgrades.rs` | `findings` |
 //! | listeners that clients cannot reach | `checks/listeners.rs` | `add_findings` |
@@ -119,6 +119,7 @@
 //! | no: a leaving broker has replicas | `stop/text.rs` | `remaining_replicas_objection` |
 //! | no: a leaving node is a voter | `stop/text.rs` | `remaining_voters_objection` |
 //! | no: the quorum loses its majority | `stop/text.rs` | `quorum_objection` |
+//! | no or unknown: a broker would find no voter | `stop/controller_lists.rs` | `objection` |
 //! | no: a partition is harmed | `stop/text.rs` | `partitions_objection` |
 //! | no: a fenced broker still serves | `stop/fenced.rs` | `service_objection` |
 //! | unknown: a named source has failed | `stop/limits.rs` | `failed_source_objection` |

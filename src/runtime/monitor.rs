@@ -15,6 +15,7 @@ use super::core::Core;
 use super::prober::Prober;
 use super::security::Secured;
 use super::{progress, stderr, systemd, voters};
+use crate::observer::clients::quorum::address_tests;
 use crate::observer::http::{self, TOKEN_FILE, Token};
 use crate::observer::source::live::Live;
 
@@ -122,12 +123,14 @@ impl Monitor {
         let mut stop = running.subscribe();
         let voter_queries =
             voters::keep_asking(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
+        let address_tests = address_tests::keep_testing(Arc::clone(&live));
         let prober = Prober::new(config, live, peers, probed);
         tokio::spawn(async move {
             tokio::select! {
                 _ = stop.changed() => {}
                 () = prober.run() => {}
                 () = voter_queries => {}
+                () = address_tests => {}
             }
         });
         Ok(running)

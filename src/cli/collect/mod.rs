@@ -143,6 +143,7 @@ impl<'a> Collector<'a> {
         if let Some(id) = seen.cluster.controllers().cluster_id {
             seen.cluster_id = Some(id.to_owned());
         }
+        watch::test_controller_lists(&mut seen)?;
         Ok(seen)
     }
 

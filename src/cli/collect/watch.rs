@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::cli::remote::Remote;
 use crate::cli::{network, report};
+use crate::observer::clients::quorum::address_tests;
 use crate::observer::clients::replica_logs::Listener;
 use crate::observer::source::observation::Observation;
 use crate::runtime::{Client, Measurement};
@@ -168,6 +169,15 @@ pub(super) fn watch(
             took_long: clock.start.elapsed() > STALE_AFTER,
         }
     })
+}
+
+/// Tests the addresses that brokers list as controllers, but that no voter has.
+pub(super) fn test_controller_lists(seen: &mut Observation) -> Result<(), Failure> {
+    let plan = seen.cluster.address_test_plan(seen.image());
+    if !plan.addresses.is_empty() {
+        seen.cluster.address_tests = network::block_on(address_tests::run(&plan))?;
+    }
+    Ok(())
 }
 
 async fn registered_listeners(image: &Image) -> Brokers {

@@ -65,7 +65,7 @@ rules! {
     Outages ByName |input, out| out.extend(super::outages::findings(input.subject));
     Responses ByRule |input, out| out.extend(super::outages::unresponsive::findings(input.subject));
     Conflicts ByRule |input, out| out.extend(super::conflicts::findings(input.subject));
-    VoterLists ByRule |input, out| out.extend(super::voter_lists::finding(input.subject));
+    VoterLists ByRule |input, out| out.extend(super::voter_lists::findings(input.subject));
     Limits ByRule |input, out| out.extend(super::limits::findings(input.subject));
     InForce ByRule |input, out| out.extend(super::in_force::findings(input.subject));
     Listeners ByRule |input, out| {

@@ -128,6 +128,10 @@ checks! {
         /// not use.
         SettingConflict "setting-conflict" Outages|Conflicts [Settings VoterSettings Coordinators]
             +Cause +Explains +Restarts;
+        /// No address in a broker's list of controllers leads to a voter, so the broker is fenced
+        /// when the quorum's leader changes.
+        ControllerListOutdated "controller-list-outdated" VoterLists
+            [Leader Settings ControllerLists] +Restarts;
         /// Replication stalls at every broker, which points to a common cause.
         ReplicationBroken "replication-broken" Conflicts [LogEnds Samples] +Cause +Explains
             +Overload;

@@ -14,6 +14,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::report::Refusal;
 
 use super::broker::{BrokerFacts, Brokers, Replication};
+use super::controller_lists::AddressTests;
 use super::fact::Fact;
 use super::members::Quorum;
 use super::node::LocalNode;
@@ -58,6 +59,8 @@ pub struct ClusterFacts {
     pub brokers: Brokers,
     /// The result of querying each controller.
     pub answers: Vec<Answer>,
+    /// Where the addresses lead that brokers list as controllers, but that no voter has.
+    pub address_tests: AddressTests,
     /// The local node, if this process is a running node. `None` in a CLI command.
     pub local_node: Option<LocalNode>,
     /// The configs of each controller that has reported them, by node id.

@@ -7,6 +7,7 @@ pub mod broker_view;
 pub mod by_shape;
 pub(super) mod cluster;
 pub(super) mod condition;
+pub mod controller_lists;
 pub(super) mod counts;
 pub mod digest;
 pub(super) mod directories;

@@ -75,6 +75,7 @@ needs! {
         Samples "sick brokers" missing_samples;
         Settings "static broker configs" |subject|
             subject.missing_at_brokers(|broker| broker.settings.gap());
+        ControllerLists "the brokers' lists of controllers" missing_address_tests;
         InForce "effective configs" missing_effective_configs;
         Entrance "the client listener" missing_new_connections;
         Certificates "the brokers' certificates" |subject|
@@ -155,6 +156,23 @@ fn missing_history(subject: &Subject<'_>) -> MissingReasons {
         subject.timeline.start().is_none(),
         "no older records were read",
     )
+}
+
+/// The brokers whose list of controllers is proven neither to lead to a voter, nor to be outdated.
+fn missing_address_tests(subject: &Subject<'_>) -> MissingReasons {
+    let lists = subject.facts.controller_lists(subject.image()).into_iter();
+    let unproven_lists = lists.filter(|list| !list.reaches_voter() && !list.is_outdated());
+    let mut brokers = Vec::from_iter(unproven_lists.flat_map(|list| list.brokers));
+    if brokers.is_empty() || !subject.scope_involves_any(&brokers) {
+        return Vec::new();
+    }
+
+    brokers.sort_unstable();
+    let reason = "they have no voter's address, and kraftd cannot test the others from here";
+    vec![(
+        Reason::Other(reason.to_owned()),
+        AffectedNodes::Brokers(brokers),
+    )]
 }
 
 fn missing_topics(subject: &Subject<'_>) -> MissingReasons {

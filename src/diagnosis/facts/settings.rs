@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_common::layers::{Layer, Layers, Place};
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::keys::{self, MIN_ISR};
-use kraftd_core::types::NodeId;
+use kraftd_core::types::{HostPort, NodeId};
 
 use crate::facts::readings::{Overridden, Setting, Settings};
 
@@ -27,9 +27,9 @@ const INTER_BROKER_LISTENER_KEYS: [&str; 2] = [
     "inter.broker.listener.name",
     "security.inter.broker.protocol",
 ];
-/// The configs with which a broker finds the controllers.
-pub const CONTROLLER_ADDRESS_KEYS: [&str; 2] =
-    ["controller.quorum.bootstrap.servers", QUORUM_VOTERS_KEY];
+/// The configs with which a broker finds the controllers. It uses the first that has a value.
+pub const CONTROLLER_ADDRESS_KEYS: [&str; 2] = [BOOTSTRAP_SERVERS_KEY, QUORUM_VOTERS_KEY];
+pub const BOOTSTRAP_SERVERS_KEY: &str = "controller.quorum.bootstrap.servers";
 pub const QUORUM_VOTERS_KEY: &str = "controller.quorum.voters";
 /// A pseudo config with only the node ids from [`QUORUM_VOTERS_KEY`]. The full value with its host
 /// names could be truncated in a report, and would then seem to lack a voter.
@@ -37,6 +37,8 @@ const VOTER_IDS_KEY: &str = "controller.quorum.voters.ids";
 /// Config values are truncated to this length. They come from other nodes and are copied into
 /// reports, so their size must be bounded.
 const VALUE_CHARS_MAX: usize = 500;
+/// The size limit of a list of controllers. It allows for 15 host names of the greatest length.
+const CONTROLLER_LIST_BYTES_MAX: usize = 4_096;
 const OVERRIDDEN_PROPERTIES_MAX: usize = 50;
 
 /// The configs that must agree between brokers and controllers, because both apply them to the same
@@ -142,7 +144,10 @@ pub fn broker_settings_from(described_configs: &Layers) -> Settings {
         .values()
         .filter_map(|layers| overridden_property(layers));
     Settings {
-        values: values.chain(voter_ids_setting(described_configs)).collect(),
+        values: values
+            .chain(voter_ids_setting(described_configs))
+            .chain(controller_list_setting(described_configs))
+            .collect(),
         overridden: overridden_properties
             .take(OVERRIDDEN_PROPERTIES_MAX)
             .collect(),
@@ -172,6 +177,36 @@ fn voter_ids_setting(described_configs: &Layers) -> Option<Setting> {
 pub(crate) fn listed_voters(settings: &Settings) -> Option<BTreeSet<NodeId>> {
     let ids = settings.get(VOTER_IDS_KEY)?.split(',');
     ids.map(|id| id.parse().ok().map(NodeId)).collect()
+}
+
+/// The config with which the broker finds the controllers. A list that is too long is reported as
+/// empty, because a truncated one could seem to lead to no voter.
+fn controller_list_setting(described_configs: &Layers) -> Option<Setting> {
+    let property = controller_address_config(described_configs)?;
+    let fits = property.value.len() <= CONTROLLER_LIST_BYTES_MAX;
+    Some(Setting {
+        key: property.key.clone(),
+        value: if fits {
+            property.value.clone()
+        } else {
+            String::new()
+        },
+        is_in_file: property.place == Place::File,
+    })
+}
+
+/// The key and the value of the config with which a broker finds the controllers.
+pub(crate) fn controller_list(settings: &Settings) -> Option<(&'static str, &str)> {
+    CONTROLLER_ADDRESS_KEYS
+        .into_iter()
+        .find_map(|key| Some((key, settings.get(key)?)))
+}
+
+/// The addresses in the value of one of the [`CONTROLLER_ADDRESS_KEYS`]. `None` if it is malformed.
+pub(crate) fn parse_controller_list(value: &str) -> Option<Vec<HostPort>> {
+    // An address can follow a node id (`1@`) or a protocol (`CONTROLLER://`).
+    let parse_entry = |entry: &str| HostPort::parse(entry.trim().rsplit(['@', '/']).next()?);
+    value.split_terminator(',').map(parse_entry).collect()
 }
 
 /// The name of the broker's inter-broker listener.

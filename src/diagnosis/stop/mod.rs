@@ -8,6 +8,7 @@
 //!    * the nodes leave permanently, but still have replicas or are still voters;
 //!    * a voter stops, and the voters that stay and are caught up are no majority;
 //!    * the quorum's leader stops, and a broker does not list a voter that could take over;
+//!    * a controller stops, and a broker's list of controllers would lead to no running voter;
 //!    * a partition would go offline, reject `acks=all`, recover later, or risk an unclean
 //!      election. A partition can be exempt if each of its replicas that stop is either on a hung
 //!      broker, or is an unreachable leader that already blocks writes. `StopForecast::effect` has
@@ -16,6 +17,8 @@
 //! 2. Otherwise it is **unknown** if:
 //!    * a source that the user has named refuses or does not respond;
 //!    * one of the nodes is fenced, runs, and cannot be asked whether it serves;
+//!    * a broker's list of controllers would probably lead to no running voter, but has addresses
+//!      that could not be tested;
 //!    * the metadata comes from the brokers, and may lack topics or configs;
 //!    * a partition depends on a `min.insync.replicas` that kraftd does not know;
 //!    * a partition depends on another broker that may have died or stalled, or whose disk is
@@ -38,6 +41,7 @@
 //!   also probes the brokers' listeners before a yes, and applies the rules again: an active broker
 //!   that refuses connections may be dead, and a fenced broker that answers runs.
 
+mod controller_lists;
 mod fenced;
 mod limits;
 mod proof;
@@ -151,6 +155,8 @@ impl Question<'_> {
         let (mut objections, mut awaited_nodes) = self.reasons_for_no(evidence, &nodes, &forecast);
         let possible_servers = fenced::possible_servers(evidence, &nodes, &starting_ids);
         objections.extend(fenced::service_objection(evidence, &possible_servers));
+        // This objection can be "unknown", so it must follow every no.
+        objections.extend(controller_lists::objection(evidence, &nodes));
         let is_no = !objections.is_empty();
 
         // A no also names a failed source, so that the user mends it before the next attempt.
@@ -260,6 +266,7 @@ impl Question<'_> {
             &(starting_ids & &answer.nodes),
         ));
         lines.extend(text::warnings(evidence, &answer.nodes));
+        lines.extend(controller_lists::warnings(evidence, &answer.nodes));
         lines.extend(limits::broker_access_warning(evidence));
         lines
     }

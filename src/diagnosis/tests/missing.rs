@@ -41,6 +41,7 @@ fn remove(need: Need, facts: &mut ClusterFacts, timeline: &mut Timeline) {
                 own.controllers_property_if_cut_off,
             ) = Default::default();
         }),
+        Need::ControllerLists => facts.address_tests.clear(),
         Need::InForce => at_brokers(facts, |own| own.config_differences = Fact::default()),
         Need::Entrance => at_brokers(facts, |own| {
             (own.new_connection, own.disks) = Default::default()

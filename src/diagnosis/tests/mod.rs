@@ -7,6 +7,7 @@ mod clients;
 mod comparisons;
 mod context;
 mod contradictions;
+mod controller_lists;
 mod elect;
 mod entries;
 mod fenced;

@@ -1,12 +1,10 @@
 //! A broker's list of voters against the quorum's. `compat/commands/voter_lists.rs` has real
 //! brokers.
 
-use kraftd_common::layers::{Layer, Place};
-
+use super::controller_lists::{register_controllers, set_properties};
 use super::*;
-use crate::facts::broker::BrokerFacts;
 use crate::facts::report;
-use crate::facts::settings::{self, CONTROLLER_ADDRESS_KEYS, QUORUM_VOTERS_KEY};
+use crate::facts::settings::{CONTROLLER_ADDRESS_KEYS, QUORUM_VOTERS_KEY};
 
 const CHECK: &str = "voter-list-incomplete";
 const SERVERS: &str = CONTROLLER_ADDRESS_KEYS[0];
@@ -21,32 +19,13 @@ fn cluster(leader: i32, lines: &[(&str, &str)]) -> Cluster {
     cluster.facts.quorum = QuorumView::new(Some(NodeId(leader)), voters, observers);
     cluster.facts.quorum.is_dynamic = Some(false);
 
-    let layers = lines.iter().map(|&(key, value)| {
-        let layer = Layer {
-            key: key.to_owned(),
-            value: value.to_owned(),
-            place: Place::File,
-        };
-        (key.to_owned(), vec![layer])
-    });
-    let known = Fact::Known(settings::broker_settings_from(&layers.collect()));
-    cluster.facts.brokers = [(1, BrokerFacts::with_settings(known))].into();
+    register_controllers(&mut cluster);
+    set_properties(&mut cluster, 1, lines);
     cluster
 }
 
 /// The advice after the broker was fenced, while it runs with this line.
 fn advice_when_fenced(mut cluster: Cluster, line: &str) -> String {
-    let endpoint = Endpoint {
-        name: "CONTROLLER".into(),
-        host: "c13".into(),
-        port: 9093,
-        ..Default::default()
-    };
-    cluster.add(RegisterControllerRecord {
-        controller_id: 13,
-        end_points: vec![endpoint],
-        ..Default::default()
-    });
     cluster.change_broker(1, 1, 0);
     cluster
         .facts

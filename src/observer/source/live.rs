@@ -19,6 +19,7 @@ use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, ReplicaKey, Time
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::broker::why_no_broker_serves;
+use kraftd_diagnosis::facts::controller_lists::AddressTests;
 use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, controller_answers};
 use kraftd_diagnosis::facts::source::NamedSource;
 use kraftd_diagnosis::facts::source::Source;
@@ -68,6 +69,7 @@ pub struct Live {
     measured: ArcSwapOption<Measured>,
     report: ArcSwap<NodeReport>,
     voters: Refreshed<BTreeMap<NodeId, VoterQueryResult>>,
+    address_tests: ArcSwap<AddressTests>,
     source: Refreshed<Source>,
     protections: ArcSwapOption<CheckedProtections>,
 }
@@ -97,6 +99,7 @@ impl Live {
             measured: ArcSwapOption::empty(),
             report: ArcSwap::default(),
             voters: Refreshed::default(),
+            address_tests: ArcSwap::default(),
             source: Refreshed::default(),
             protections: ArcSwapOption::empty(),
         }
@@ -156,6 +159,10 @@ impl Live {
 
     pub fn set_sampled(&self, found: Fact<Sampled>) {
         self.sampled.store(Arc::new(found));
+    }
+
+    pub fn set_address_tests(&self, results: AddressTests) {
+        self.address_tests.store(Arc::new(results));
     }
 
     /// The offset of an image of this node in the metadata log; `None` if it is of the brokers.
@@ -314,6 +321,7 @@ impl Live {
                 .insert(NamedSource::Brokers, failure);
         }
         facts.merge_broker_measurements(brokers);
+        facts.address_tests = AddressTests::clone(&self.address_tests.load());
         facts
     }
 

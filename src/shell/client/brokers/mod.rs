@@ -33,7 +33,7 @@ pub use self::client::{BrokerClient, Recipient, address_of};
 pub use self::listeners::probe_listeners;
 pub use self::liveness::answering_brokers;
 pub use self::pool::{PARALLEL_QUERIES_MAX, Pool, Target};
-pub use self::probe::{closed_brokers, port_states};
+pub use self::probe::{closed_brokers, port_states, state as port_state};
 pub use self::queries::BROKER_TIMEOUT;
 use self::queries::Queries;
 pub use self::rounds::Rounds;

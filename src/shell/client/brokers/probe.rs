@@ -70,7 +70,7 @@ pub(super) async fn for_controller(wanted: &mut PortProbe) -> PortState {
 }
 
 /// Finds the state of a port. It waits for a slot, however long that takes.
-pub(super) async fn state(host: &str, port: u16) -> PortState {
+pub async fn state(host: &str, port: u16) -> PortState {
     let _slot = FIRST_SLOTS.acquire().await;
     connect(host, port, &mut None, LIMIT).await
 }

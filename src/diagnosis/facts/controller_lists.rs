@@ -1,0 +1,205 @@
+//! Where the addresses in each broker's list of controllers lead.
+//!
+//! The list is `controller.quorum.bootstrap.servers`, or `controller.quorum.voters` if the former
+//! is empty. A broker fetches from the leader that it knows, and turns to the list when that leader
+//! stops responding. It never falls back on the voters in the metadata log, not even in a dynamic
+//! quorum. So an outdated list goes unnoticed until the next change of the leader.
+//!
+//! An address that differs from those of the voters may be an alias or a load balancer. The program
+//! tests such addresses, as [`AddressTestPlan`] says, and adds the results to the facts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kraftd_core::image::Image;
+use kraftd_core::types::{HostPort, NodeId, SecurityProtocol};
+
+use super::cluster::ClusterFacts;
+use super::settings::{controller_list, parse_controller_list};
+use super::voter::address_of;
+
+/// The result of testing each address.
+pub type AddressTests = BTreeMap<HostPort, Destination>;
+
+/// Where an address in a broker's list of controllers leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// The address is that of these voters, or resolves to theirs.
+    Voters(BTreeSet<NodeId>),
+    /// This voter has responded through another address than its own. A load balancer would lead to
+    /// another voter once this one stops, and a plain proxy would not.
+    ProxyTo(NodeId),
+    /// The address accepts connections, but it is unknown what listens there.
+    Unidentified,
+    /// The address is that of a running controller that is not a voter.
+    NonVoter(NodeId),
+    /// The address refuses connections, or a broker or another cluster responds there.
+    NoController,
+    /// The address cannot be tested from here. It may still work for the broker.
+    Untestable,
+    /// The address has not been tested yet.
+    Pending,
+}
+
+/// The addresses to test, and what the test has to know about the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AddressTestPlan {
+    /// Empty in the usual case, in which the brokers list the voters' own addresses.
+    pub addresses: BTreeSet<HostPort>,
+    /// The addresses of each voter, on all of its listeners.
+    pub voters: BTreeMap<NodeId, Vec<HostPort>>,
+    pub cluster_id: Option<String>,
+    /// Whether a client without credentials can query the voters, and causes no logged rejection.
+    pub may_query_anonymously: bool,
+}
+
+/// One list of controllers, with the active brokers that have it.
+pub(crate) struct ControllerList<'a> {
+    /// The config that holds the list.
+    pub(crate) key: &'a str,
+    pub(crate) brokers: Vec<i32>,
+    /// Empty if the list is too long, or malformed.
+    pub(crate) destinations: AddressTests,
+    /// Whether an address was tested from behind a tunnel, or with broker access only. The brokers
+    /// may then see another network, so the result proves no fault.
+    pub(crate) is_tested_from_outside: bool,
+}
+
+impl ControllerList<'_> {
+    pub(crate) fn has(&self, is_wanted: impl Fn(&Destination) -> bool) -> bool {
+        self.destinations.values().any(is_wanted)
+    }
+
+    pub(crate) fn reaches_voter(&self) -> bool {
+        self.has(|to| matches!(to, Destination::Voters(_) | Destination::ProxyTo(_)))
+    }
+
+    /// Whether it is proven that no address leads to a voter.
+    pub(crate) fn is_outdated(&self) -> bool {
+        let is_useless =
+            |to: &Destination| matches!(to, Destination::NonVoter(_) | Destination::NoController);
+        !self.is_tested_from_outside
+            && !self.destinations.is_empty()
+            && self.destinations.values().all(is_useless)
+    }
+}
+
+/// The addresses with which controller `id` has registered, one for each listener.
+fn registered_addresses(image: &Image, id: NodeId) -> impl Iterator<Item = HostPort> {
+    let registration = image.controllers().get(&id);
+    let endpoints = registration
+        .into_iter()
+        .flat_map(|node| node.endpoints.iter());
+    endpoints.map(|endpoint| HostPort {
+        host: endpoint.host.clone(),
+        port: endpoint.port,
+    })
+}
+
+impl ClusterFacts {
+    /// The addresses of each voter. The first is the one in the voter set, if that is known. The
+    /// others are from its registration, because the brokers may use another listener than kraftd.
+    pub(crate) fn voter_addresses(&self, image: &Image) -> BTreeMap<NodeId, Vec<HostPort>> {
+        let controllers = self.controllers();
+        BTreeMap::from_iter(self.quorum.voter_ids().map(|id| {
+            let voter = controllers.voters.iter().find(|voter| voter.key.id == id);
+            let endpoint = voter.and_then(|voter| voter.endpoint.as_ref());
+            let addresses = endpoint.map(address_of).into_iter();
+            (
+                id,
+                Vec::from_iter(addresses.chain(registered_addresses(image, id))),
+            )
+        }))
+    }
+
+    /// The distinct lists of controllers of the active brokers. Empty if the voters are unknown.
+    pub(crate) fn controller_lists<'a>(&'a self, image: &'a Image) -> Vec<ControllerList<'a>> {
+        // Most clusters have one list for all brokers, which is then judged only once.
+        let mut brokers_by_property = BTreeMap::<_, Vec<i32>>::new();
+        for (id, settings) in self.broker_settings(image) {
+            // A combined node that votes needs no list, because each new leader contacts it.
+            if let Some(property) = controller_list(settings)
+                && !self.quorum.voters.is_empty()
+                && !self.quorum.has_voter(NodeId(id))
+            {
+                brokers_by_property.entry(property).or_default().push(id);
+            }
+        }
+
+        let voters = self.voter_addresses(image);
+        let is_outside =
+            self.source.broker_view().is_some() || self.controllers().is_outside_network;
+        let judge = |((key, value), brokers)| {
+            let mut destinations = AddressTests::new();
+            let mut is_tested_from_outside = false;
+            for address in parse_controller_list(value).unwrap_or_default() {
+                let owners = voters.iter().filter(|(_, own)| own.contains(&address));
+                let owner_ids = BTreeSet::from_iter(owners.map(|(id, _)| *id));
+                let destination = if owner_ids.is_empty() {
+                    is_tested_from_outside |= is_outside;
+                    self.tested_destination(image, &address, is_outside)
+                } else {
+                    Destination::Voters(owner_ids)
+                };
+                destinations.insert(address, destination);
+            }
+            ControllerList {
+                key,
+                brokers,
+                destinations,
+                is_tested_from_outside,
+            }
+        };
+        brokers_by_property.into_iter().map(judge).collect()
+    }
+
+    /// Where an address leads that differs from those of the voters.
+    fn tested_destination(
+        &self,
+        image: &Image,
+        address: &HostPort,
+        is_outside: bool,
+    ) -> Destination {
+        match self.address_tests.get(address) {
+            // Only its registration identifies a controller that does not vote. Its response could
+            // have come through a load balancer that also leads to the voters.
+            Some(Destination::Unidentified) => {
+                let mut ids = image.controllers().keys().copied();
+                ids.find(|id| registered_addresses(image, *id).any(|own| own == *address))
+                    .map_or(Destination::Unidentified, Destination::NonVoter)
+            }
+            Some(destination) => destination.clone(),
+            // An observer with broker access only runs no tests, so no result will arrive.
+            None if is_outside => Destination::Untestable,
+            None => Destination::Pending,
+        }
+    }
+
+    /// What the program has to test, to fill [`Self::address_tests`].
+    pub fn address_test_plan(&self, image: &Image) -> AddressTestPlan {
+        let voters = self.voter_addresses(image);
+
+        let mut addresses = BTreeSet::new();
+        for list in self.controller_lists(image) {
+            // Further addresses do not matter in a list that has all voters.
+            let is_listed = |own: &HostPort| list.destinations.contains_key(own);
+            if !voters.values().all(|own| own.iter().any(is_listed)) {
+                addresses.extend(list.destinations.into_keys());
+            }
+        }
+        addresses.retain(|address| !voters.values().any(|own| own.contains(address)));
+
+        let is_plaintext = |id: &NodeId| {
+            image.controllers().get(id).is_some_and(|node| {
+                let mut protocols = node.endpoints.iter().map(|own| own.security_protocol);
+                protocols.all(|protocol| protocol == SecurityProtocol::Plaintext.id())
+            })
+        };
+        AddressTestPlan {
+            addresses,
+            cluster_id: self.controllers().cluster_id.map(str::to_owned),
+            may_query_anonymously: voters.keys().all(is_plaintext)
+                && image.acls().by_id().is_empty(),
+            voters,
+        }
+    }
+}
