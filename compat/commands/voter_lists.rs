@@ -1,11 +1,13 @@
-//! A broker whose `controller.quorum.voters` lacks a voter, before and after that voter leads.
+//! A broker whose `controller.quorum.voters` lacks a voter, before and after that voter leads, and
+//! a broker whose list of controllers stops leading to a voter.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Builder, Cluster, Kind, Voters, finding, kraftd, phrase, release, run, until_ok,
+    Builder, Cluster, Kind, Voters, finding, free_port, http_get, kraftd, phrase, release, run,
+    until_finding, until_ok,
 };
 
 const VOTERS: [i32; 3] = [1, 2, 3];
@@ -14,6 +16,7 @@ const UNLISTED: i32 = 3;
 const EARLY: i32 = 11;
 const LATE: i32 = 12;
 const CHECK: &str = "voter-list-incomplete";
+const OUTDATED_CHECK: &str = "controller-list-outdated";
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The voter that the brokers do not list leads only when the scene asks for it.
@@ -100,4 +103,97 @@ fn short_voter_list_is_harmless_in_a_dynamic_quorum() {
     hand_over(&mut cluster);
     cluster.restart(EARLY);
     until_exit_code(&cluster, 0, |_| true);
+}
+
+/// Waits until `can-stop` gives this answer for `node`, and returns its text.
+#[track_caller]
+fn until_answer(cluster: &Cluster, node: i32, expected: &str) -> String {
+    let broker = format!("--bootstrap-server={}", cluster.address(EARLY));
+    let node = format!("--node={node}");
+    until_ok(TIMEOUT, || {
+        let answer = cluster.document(&["can-stop", &node, &broker, "--allow-unavoidable"]);
+        if answer["answer"] == expected {
+            Ok(answer["text"].to_string())
+        } else {
+            Err(answer)
+        }
+    })
+}
+
+#[runs::in_promises]
+fn advice_for_an_outdated_list_works_before_a_failover() {
+    const MOVED: i32 = 3;
+
+    // The broker lists one voter, and bypasses the proxy whose address that voter advertises.
+    let sole_server = |cluster: &Cluster, _| {
+        format!(
+            "controller.quorum.bootstrap.servers={}",
+            cluster.address(MOVED)
+        )
+    };
+    let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3])
+        .http()
+        .brokers(release(), &[EARLY])
+        .each_broker(sole_server)
+        .build();
+    cluster.add_to(MOVED, "kraftd.leadership=avoid");
+    cluster.launch(&[]);
+
+    // A node queries the brokers only in a cluster with partitions.
+    cluster.create("before", "11", &[]);
+
+    // The address responds as a voter, and could be that of a load balancer.
+    until_exit_code(&cluster, 0, |status| {
+        !status["uncheckedChecks"]
+            .to_string()
+            .contains(OUTDATED_CHECK)
+    });
+    let text = until_answer(&cluster, MOVED, "yes");
+    assert!(
+        text.contains(phrase("cannot read or test that list")),
+        "{text}"
+    );
+
+    let port = free_port();
+    cluster.stop(MOVED);
+    cluster.node_mut(MOVED).port = port;
+    cluster.node_mut(MOVED).quorum_port = port;
+    cluster.start(MOVED);
+
+    // The command and a follower both report the list, and keep the leader running.
+    let leader = cluster.leader();
+    let http_port = cluster.http_port(MOVED);
+    let get = |path: &str| {
+        http_get(http_port, path)
+            .map(|(_, body)| body)
+            .unwrap_or_default()
+    };
+    let node_status = || get("/api/v1/status").parse().unwrap_or_default();
+    until_finding(TIMEOUT, node_status, OUTDATED_CHECK, |_| true);
+    let line = format!(
+        "controller.quorum.bootstrap.servers={}",
+        cluster.controller_addresses()
+    );
+    until_exit_code(&cluster, 2, |status| {
+        let found = finding(status, OUTDATED_CHECK);
+        found.is_some_and(|found| found["advice"].to_string().contains(&line))
+    });
+    until_ok(TIMEOUT, || {
+        let answer = get(&format!("/api/v1/can-stop?node={leader}"));
+        let is_refused = answer.contains(r#""answer":"no""#) && answer.contains(&line);
+        is_refused.then_some(()).ok_or(answer)
+    });
+    let text = until_answer(&cluster, leader, "no");
+    assert!(text.contains(&line), "{text}");
+
+    until_answer(&cluster, EARLY, "yes");
+    cluster.add_to(EARLY, &line);
+    cluster.restart(EARLY);
+    until_answer(&cluster, leader, "yes");
+
+    // The broker learns of a new topic only if it has found the new leader.
+    cluster.stop(leader);
+    cluster.until_led(&[leader]);
+    cluster.create("after", "11", &[]);
+    cluster.until_current(&[EARLY]);
 }
