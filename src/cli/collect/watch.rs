@@ -9,7 +9,7 @@ use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::Image;
 use kraftd_core::types::{BrokerEpoch, Diagnosis};
-use kraftd_diagnosis::facts::broker::{BrokerFacts, Brokers, MEASURING_MS_MIN};
+use kraftd_diagnosis::facts::broker::{BrokerFacts, BrokerRun, Brokers, MEASURING_MS_MIN};
 use kraftd_diagnosis::facts::meter::job::{MeterOptions, Pace};
 use kraftd_diagnosis::facts::meter::{MeasuringWait, Meter};
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
@@ -57,8 +57,8 @@ impl Watched {
         let notes = current.map(|(_, diagnosis)| diagnosis.note());
         facts.quorum.broker_notes.extend(notes);
 
-        facts.merge_broker_measurements(self.measured);
-        facts.merge_broker_measurements(self.entrances);
+        facts.merge_current_measurements(self.measured, image);
+        facts.merge_current_measurements(self.entrances, image);
         facts.suspected_brokers = self.sampling;
     }
 }
@@ -184,6 +184,7 @@ async fn registered_listeners(image: &Image) -> Brokers {
     let results = probe_listeners(image).await.into_iter();
     let facts = results.map(|(id, result)| {
         let broker = BrokerFacts {
+            run: image.broker(id).map(BrokerRun::of),
             new_connection: result.into(),
             ..BrokerFacts::default()
         };

@@ -83,8 +83,8 @@ message! {
         /// The voters that the node holds as the leader; see [`HeldReplica`].
         held_voters: Vec<i32>, 0+, tag 27;
         /// The node's report about the brokers, if it measures them. Each encoding of that report
-        /// has its own tag; 13 is taken.
-        readings: Bytes, 0+, tag 28;
+        /// has its own tag; 13 and 28 are taken.
+        readings: Bytes, 0+, tag 29;
     }
 
     /// A config in [`LocalStatus`].

@@ -52,8 +52,7 @@ pub(super) fn find_lost_brokers(subject: &Subject<'_>) -> LostBrokers {
 /// Returns a failed query which shows that no process responds at the broker's port, if there is
 /// such a query.
 fn port_failure(broker: &BrokerFacts) -> Option<&FailedCall> {
-    // If a new connection has succeeded, ignore the failures of the periodic queries, which can be
-    // older.
+    // A command tests new connections apart from its other queries, whose failures can be older.
     if broker.new_connection.value().is_some() {
         return None;
     }

@@ -1,6 +1,9 @@
 //! Builds [`ClusterFacts`] from the responses of the controllers and the brokers.
 
-use super::broker::Brokers;
+use kraftd_core::image::Image;
+use kraftd_core::types::NodeId;
+
+use super::broker::{BrokerRun, Brokers};
 use super::cluster::ClusterFacts;
 use super::members::Quorum;
 use super::merge::merge;
@@ -37,6 +40,26 @@ impl ClusterFacts {
             local_node: node,
             ..Self::default()
         }
+    }
+
+    /// Like [`Self::merge_broker_measurements`], but first ends each measurement, local or
+    /// reported, whose broker has been restarted, fenced or unfenced according to `image`. Both can
+    /// be seconds older than the image.
+    pub fn merge_current_measurements(&mut self, mut measured_brokers: Brokers, image: &Image) {
+        let has_epochs = self.source.broker_view().is_none();
+        for (id, facts) in self.brokers.iter_mut().chain(&mut measured_brokers) {
+            let (Some(broker), Some(measured)) = (image.broker(NodeId(*id)), facts.run) else {
+                continue;
+            };
+
+            let mut current = BrokerRun::of(broker);
+            // Brokers do not tell their clients the broker epochs.
+            if !has_epochs {
+                current.epoch = measured.epoch;
+            }
+            facts.end_if_outdated(current);
+        }
+        self.merge_broker_measurements(measured_brokers);
     }
 
     /// Merges this process's measurements of the brokers with the measurements that the quorum's

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use kraftd_common::certificate::Validity;
 use kraftd_common::layers::Place;
 use kraftd_common::reason::{PortSymptom, Reason};
+use kraftd_core::image::Broker;
 use serde::{Deserialize, Serialize};
 
 use super::fact::Fact;
@@ -53,9 +54,29 @@ pub struct SlowResponse {
 /// broker that this broker takes for a leader, which may be itself.
 pub type Service = BTreeMap<i32, PartitionName>;
 
+/// The time for which a broker keeps its epoch, and stays either fenced or unfenced. What was
+/// measured in one such run says nothing about the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokerRun {
+    pub epoch: i64,
+    pub is_fenced: bool,
+}
+
+impl BrokerRun {
+    pub const fn of(broker: &Broker) -> Self {
+        Self {
+            epoch: broker.epoch.0,
+            is_fenced: broker.fenced,
+        }
+    }
+}
+
 /// The results of querying one broker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BrokerFacts {
+    /// The run of the broker to which these facts belong. `None` if the broker was queried without
+    /// the metadata.
+    pub run: Option<BrokerRun>,
     /// The broker's disk volumes, the most urgent first. If the facts come from the quorum's
     /// leader, the list has only the most urgent volume and any others that need a warning.
     pub disks: Fact<Vec<Disk>>,
@@ -140,6 +161,32 @@ impl BrokerFacts {
         let replication = self.replication.value();
         matches!(self.slow_response.value(), Some(Some(_)))
             || replication.is_some_and(|replication| replication.slowness.is_some())
+    }
+
+    /// Ends the measurements unless they belong to the broker's `current` run. A new field ends
+    /// with them, unless it is kept here.
+    pub(super) fn end_if_outdated(&mut self, current: BrokerRun) {
+        let Some(measured) = self.run.filter(|run| *run != current) else {
+            return;
+        };
+
+        let old = std::mem::take(self);
+        *self = Self {
+            run: Some(current),
+            // A record of the past, which can explain why the broker has stopped.
+            nearly_full_disks: old.nearly_full_disks,
+            measured_for_ms: old.measured_for_ms,
+            disks: Fact::Missing(Reason::Unanswered),
+            replication: Fact::Missing(Reason::Unanswered),
+            settings: Fact::Missing(Reason::Unanswered),
+            ..Self::default()
+        };
+
+        // Fencing does not change the static config of a process.
+        if measured.epoch == current.epoch && old.settings.value().is_some() {
+            self.settings = old.settings;
+            self.has_authorizer = old.has_authorizer;
+        }
     }
 
     pub(crate) fn forget_slowness(&mut self) {

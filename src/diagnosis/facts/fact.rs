@@ -60,6 +60,13 @@ impl<T> Fact<T> {
         }
     }
 
+    pub(super) const fn gap_mut(&mut self) -> Option<&mut Reason> {
+        match self {
+            Self::Partial(_, reason) | Self::Missing(reason) => Some(reason),
+            Self::Known(_) => None,
+        }
+    }
+
     /// Replaces this fact with `other` if `other` is more complete.
     pub fn replace_if_better(&mut self, other: Self) {
         let completeness = |fact: &Self| match fact {

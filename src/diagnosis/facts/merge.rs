@@ -10,6 +10,8 @@ const MEASURING_MS_FOR_RATE_MIN: u64 = 2_000;
 
 /// Adds the `reported` facts about a broker to the `local` ones.
 pub(super) fn merge(local: &mut BrokerFacts, reported: BrokerFacts) {
+    local.run = local.run.or(reported.run);
+
     if reported.is_replication_measured() {
         local.replication = reported.replication;
     } else {

@@ -90,6 +90,7 @@ fn limited_facts(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Brokers {
 /// The facts about a broker for whose lists the report has no room.
 fn without_lists(facts: &BrokerFacts) -> BrokerFacts {
     BrokerFacts {
+        run: facts.run,
         directory_count: facts.directory_count,
         certificate: facts.certificate.clone(),
         slow_response: facts.slow_response.clone(),
@@ -127,7 +128,7 @@ mod tests {
     use kraftd_core::types::java_order::string_hash;
 
     use super::*;
-    use crate::facts::broker::{ConfigDifference, Replication, SlowResponse};
+    use crate::facts::broker::{BrokerRun, ConfigDifference, Replication, SlowResponse};
     use crate::facts::readings::{Settings, Spare, TopicSize};
 
     /// Facts with a value of each type that a report can have.
@@ -156,6 +157,10 @@ mod tests {
             symptom: None,
         };
         BrokerFacts {
+            run: Some(BrokerRun {
+                epoch: 8,
+                is_fenced: true,
+            }),
             disks: Fact::Partial(vec![disk], Reason::Denied(Right::DescribeTopicConfigs)),
             directory_count: Some(2),
             certificate: Fact::Known(Validity::Ends { at: Timestamp(4) }),
@@ -188,7 +193,7 @@ mod tests {
         let bytes = postcard::to_vec(&sample()).unwrap();
         assert_eq!(
             string_hash(&format!("{json}{bytes:?}")),
-            -2_100_579_870,
+            -1_729_320_275,
             "{json}"
         );
     }

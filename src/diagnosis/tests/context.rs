@@ -35,7 +35,7 @@ impl Cluster {
     }
 
     /// The page of voter 11 of three, which has had no leader for `ms`.
-    fn lose_leader(&mut self, ms: i64, change: impl FnOnce(&mut Status)) {
+    pub(super) fn lose_leader(&mut self, ms: i64, change: impl FnOnce(&mut Status)) {
         let voter = |id| Replica {
             id: NodeId(id),
             ..Replica::default()

@@ -256,8 +256,11 @@ impl Brokers {
             let to = pool.target(broker);
             let has_failed = !to.has_address()
                 || matches!(self.settings.get(&broker.id)?, Err(Reason::Failed(_)));
+            let mut facts = BrokerFacts {
+                run: Some(broker::BrokerRun::of(broker)),
+                ..BrokerFacts::default()
+            };
             Some(async move {
-                let mut facts = BrokerFacts::default();
                 facts.add_handshake(try_twice(&pool, &to, has_tls, has_failed).await, true);
                 (to.id.0, facts)
             })

@@ -320,8 +320,8 @@ impl Live {
                 .failed_sources
                 .insert(NamedSource::Brokers, failure);
         }
-        facts.merge_broker_measurements(brokers);
         facts.address_tests = AddressTests::clone(&self.address_tests.load());
+        facts.merge_current_measurements(brokers, &self.published().image);
         facts
     }
 

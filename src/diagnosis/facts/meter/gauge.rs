@@ -107,8 +107,8 @@ pub(super) trait Gauge {
     /// Discards the measurements that are outdated now that the broker has a new epoch or phase.
     fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>);
 
-    /// Retries a failed query by `time` at the latest, because the principal may have been granted
-    /// a permission.
+    /// Retries a failed query by `time` at the latest, because the broker has recovered, or the
+    /// principal may have been granted a permission.
     fn retry_by(&mut self, time: Instant);
 
     /// How much longer a command must keep measuring until this gauge has a reliable result.

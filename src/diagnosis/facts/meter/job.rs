@@ -7,7 +7,7 @@ use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Question};
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::safeguards::queried_partition;
-use kraftd_core::image::{FoundPartition, PartitionKey};
+use kraftd_core::image::{BrokerPhase, FoundPartition, PartitionKey};
 use kraftd_core::records::PartitionRecord;
 use kraftd_core::types::log_end::QueriedPartition;
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
@@ -75,11 +75,13 @@ impl Pace {
     }
 }
 
-/// A query to send to one broker. Its outcome counts only while the broker still has this `epoch`.
+/// A query to send to one broker. Its outcome counts only while the broker still has this `epoch`
+/// and `phase`.
 #[derive(Debug)]
 pub struct Job {
     pub broker: i32,
     pub epoch: BrokerEpoch,
+    pub(super) phase: BrokerPhase,
     /// Identifies the gauge that gets the outcome. At most one job runs for each broker and slot.
     pub(super) slot: usize,
     pub task: Task,
@@ -112,6 +114,35 @@ pub enum Task {
     FindOpenTransactions(Vec<PartitionProbe>),
     /// Read these topics from the broker's Metadata response.
     ListTopics(Vec<String>),
+}
+
+impl Task {
+    /// The outcome of this task if it has no result, for this `reason`.
+    pub fn failed(&self, reason: Reason) -> Outcome {
+        let no_offsets = |reason| QueriedOffsets {
+            failure: Some(reason),
+            ..QueriedOffsets::default()
+        };
+
+        match self {
+            Self::DescribeLogDirs { .. } => Outcome::Disks(Err(reason)),
+            Self::DescribeConfigs(_) => Outcome::Configs(Err(reason)),
+            Self::Connect => Outcome::Connected(Err(reason)),
+            Self::MeasureResponseTime => Outcome::ResponseMs(Err(reason)),
+            Self::DescribeGroups(_) => Outcome::Groups(Err(reason)),
+            Self::ListTopics(_) => Outcome::Topics(Err(reason)),
+            Self::FindLateFollowers(_) | Self::MeasureLag(_) => {
+                Outcome::LogEndOffsets(no_offsets(reason))
+            }
+            Self::FindOpenTransactions(_) => {
+                Outcome::TransactionOffsets(Box::new(TransactionOffsets {
+                    high_watermarks: no_offsets(reason),
+                    last_stable_offsets: QueriedOffsets::default(),
+                    log_start_offsets: QueriedOffsets::default(),
+                }))
+            }
+        }
+    }
 }
 
 /// A made-up group name with which to test a coordinator, and the partition of `__consumer_offsets`
@@ -183,6 +214,23 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// Why the query of [`Job::broker`] has failed, if it has.
+    pub(super) fn failure(&self) -> Option<&Reason> {
+        match self {
+            Self::Disks(result) => result.as_ref().err(),
+            Self::Configs(result) => result.as_ref().err(),
+            Self::Connected(result) => result.as_ref().err(),
+            Self::ResponseMs(result) => result.as_ref().err(),
+            Self::Groups(result) => result.as_ref().err(),
+            Self::Topics(result) => result.as_ref().err(),
+            Self::LogEndOffsets(ends) => ends.failure.as_ref(),
+            Self::TransactionOffsets(offsets) => {
+                let mut queries = offsets.queries().into_iter();
+                queries.find_map(|query| query.failure.as_ref())
+            }
+        }
+    }
+
     pub(super) fn denied_topics(&self) -> Option<&BTreeSet<Uuid>> {
         match self {
             Self::LogEndOffsets(ends) => Some(&ends.denied_topics),

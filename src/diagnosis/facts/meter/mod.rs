@@ -5,6 +5,10 @@
 //! The meter does no I/O. [`Meter::start_due_jobs`] returns queries as jobs, the caller runs them,
 //! and [`Meter::handle_outcome`] takes their results. A *gauge* measures one kind of fact at one
 //! broker. Each type of gauge has its own file, and is listed in the `gauges!` call below.
+//!
+//! A measurement belongs to one run of a broker, and a failure of its port to one outage. A new
+//! epoch or phase restarts the gauges, and the facts name their [`BrokerRun`], so that no copy of
+//! them outlives it. `outage.rs` ends the failures.
 
 mod catch_up;
 mod coordinators;
@@ -16,6 +20,7 @@ mod gauge;
 pub mod in_force;
 pub mod job;
 mod lateness;
+mod outage;
 mod replication;
 mod responses;
 mod service;
@@ -36,11 +41,12 @@ pub use self::disks::Urgency;
 use self::gauge::{Gauge, GaugeContext, HighestConfigs};
 pub use self::gauge::{MeasuringWait, MeterInput};
 use self::job::{Job, MeterOptions, Outcome, Pace};
+use self::outage::PortOutage;
 use self::replication::ReplicationGauge;
 pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
 pub(super) use self::visits::BROKERS_FOR_COMPARISON_MIN;
-use super::broker::{BrokerFacts, Brokers};
+use super::broker::{BrokerFacts, BrokerRun, Brokers};
 use super::fact::Fact;
 use super::settings::TRANSACTION_MAX_TIMEOUT;
 
@@ -88,6 +94,7 @@ struct MeteredBroker {
     epoch: BrokerEpoch,
     phase: BrokerPhase,
     gauges: Gauges,
+    outage: PortOutage,
 }
 
 /// The state that the gauges of all brokers share.
@@ -208,6 +215,7 @@ impl Meter {
                 epoch,
                 phase,
                 gauges: Gauges::default(),
+                outage: PortOutage::default(),
             });
 
             let is_same_process = metered_broker.epoch == epoch;
@@ -219,6 +227,7 @@ impl Meter {
                 }
                 metered_broker.epoch = epoch;
                 metered_broker.phase = phase;
+                metered_broker.outage = PortOutage::default();
             }
         }
     }
@@ -282,6 +291,7 @@ impl Meter {
         Some(Job {
             broker,
             epoch: metered_broker.epoch,
+            phase: metered_broker.phase,
             slot,
             task,
         })
@@ -316,6 +326,7 @@ impl Meter {
                 jobs.push(Job {
                     broker,
                     epoch,
+                    phase: metered_broker.phase,
                     slot,
                     task,
                 });
@@ -328,13 +339,22 @@ impl Meter {
     pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, input: MeterInput<'_>) {
         self.running_jobs.remove(&(job.broker, job.epoch, job.slot));
 
-        // Ignore the outcome if the broker has unregistered or has a new epoch, because it then
-        // describes an earlier process.
+        // Ignore the outcome if the broker has unregistered or has a new epoch or phase. The
+        // gauge that has asked was then restarted, and the outcome describes the time before.
         let Some(metered_broker) = self.brokers.get_mut(&job.broker) else {
             return;
         };
-        if metered_broker.epoch != job.epoch {
+        if metered_broker.epoch != job.epoch || metered_broker.phase != job.phase {
             return;
+        }
+
+        // The broker has recovered, so the queries that have failed need not wait for a backoff.
+        let has_recovered = metered_broker.outage.record(&outcome);
+        if has_recovered {
+            self.shared_state.replication.forget_failure(job.broker);
+            for gauge in metered_broker.gauges.all_mut() {
+                gauge.retry_by(input.now);
+            }
         }
 
         if let Some(topics) = outcome.denied_topics() {
@@ -415,6 +435,13 @@ impl Meter {
                 .shared_state
                 .context(input, broker, metered_broker.phase);
             let mut facts = BrokerFacts {
+                run: Some(BrokerRun {
+                    epoch: metered_broker.epoch.0,
+                    is_fenced: matches!(
+                        metered_broker.phase,
+                        BrokerPhase::Fenced | BrokerPhase::ShutDown
+                    ),
+                }),
                 measured_for_ms: context.now.0.max(1),
                 ..BrokerFacts::default()
             };
@@ -425,6 +452,7 @@ impl Meter {
                 let replication = replications.remove(&broker).unwrap_or_default();
                 facts.replication = Fact::new(replication, replication_gauge.gap(&context));
             }
+            metered_broker.outage.update_failures(&mut facts);
             brokers.insert(broker, facts);
 
             if let Some(response_ms) = metered_broker

@@ -47,6 +47,12 @@ impl ReplicationGauge {
         self.lateness.forget(broker);
     }
 
+    /// Forgets the last failed query of a broker that responds again. A broker that neither leads
+    /// nor lags, as after a restart, gets no further query that would replace the failure.
+    pub(super) fn forget_failure(&mut self, broker: i32) {
+        self.query_states.entry(broker).or_default().failure = None;
+    }
+
     pub(super) fn is_catching_up(&self, broker: i32) -> bool {
         self.catch_up.is_copying(broker)
     }
@@ -70,8 +76,8 @@ impl ReplicationGauge {
             return;
         };
 
-        // Ignore a failure that directly follows a successful query, because the broker may only
-        // have closed an idle connection.
+        // Ignore a failure that directly follows a successful query, because the broker may just
+        // be shutting down.
         let state = self.query_states.entry(job.broker).or_default();
         state.failure = if state.has_answered {
             None

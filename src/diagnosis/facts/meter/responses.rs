@@ -14,7 +14,7 @@ use crate::facts::fact::Fact;
 
 /// A response is slow if it takes at least this long, and at least `SLOWER_THAN_PEERS_FACTOR` times
 /// the median of the other brokers.
-const SLOW_RESPONSE_MS: u64 = 2_000;
+pub(super) const SLOW_RESPONSE_MS: u64 = 2_000;
 const SLOWER_THAN_PEERS_FACTOR: u64 = 4;
 /// A response time is kept for this long, or for three query intervals if that is longer.
 const SAMPLE_WINDOW_MS: u64 = 15_000;

@@ -2,6 +2,7 @@
 
 mod growth;
 mod new_replicas;
+mod outages;
 mod responses;
 
 use std::collections::BTreeSet;
@@ -32,6 +33,8 @@ struct Model {
     created: fn(Moment) -> usize,
     disks: fn(Moment) -> Result<Vec<Directory>, Reason>,
     response_ms: fn(Moment) -> u64,
+    /// Why all queries of a broker fail, if they do.
+    failure: fn(Moment) -> Option<Reason>,
     is_listening: bool,
     denies_topics: bool,
 }
@@ -42,6 +45,7 @@ const CALM: Model = Model {
     created: |_| usize::MAX,
     disks: |_| disk(10 * GB, &[]),
     response_ms: |_| 1,
+    failure: |_| None,
     is_listening: false,
     denies_topics: false,
 };
@@ -110,6 +114,10 @@ impl Watch {
     fn answer(&mut self, model: &Model, job: &Job) -> Outcome {
         let (mut ends, second) = (QueriedOffsets::default(), self.now.0.cast_signed() / 1_000);
         let moment = |broker| Moment { broker, second };
+        if let Some(reason) = (model.failure)(moment(job.broker)) {
+            return job.task.failed(reason);
+        }
+
         match &job.task {
             Task::DescribeLogDirs { with_sizes } => {
                 self.size_queries += usize::from(*with_sizes);
