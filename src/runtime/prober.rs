@@ -153,7 +153,7 @@ impl Prober {
         id: NodeId,
         leader: &HostPort,
     ) -> Option<DescribeQuorumResponse> {
-        let mut connection = match self.connection.take() {
+        let mut connection = match self.connection.take().filter(Connection::is_reusable) {
             Some(connection) => connection,
             None => Connection::open_to_leader(&self.peers, id, leader)
                 .await

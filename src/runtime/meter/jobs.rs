@@ -13,6 +13,7 @@ use kraftd_diagnosis::facts::meter::job::{
     Task, TransactionOffsets,
 };
 use kraftd_shell::client::brokers::{Edge, Pool, Target};
+use kraftd_shell::client::catch_panic;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -43,12 +44,20 @@ impl Runner {
         }
     }
 
+    /// Runs `job`. It has an outcome even after a panic, because the meter repeats no query whose
+    /// job is still running.
     pub(super) async fn run(self, job: Job) -> (Job, Outcome) {
+        let outcome = catch_panic(self.query(&job)).await;
+        let outcome = outcome.unwrap_or_else(|panic| job.task.failed(panic.into()));
+        (job, outcome)
+    }
+
+    async fn query(&self, job: &Job) -> Outcome {
         let Some(broker) = self.brokers.get(&job.broker) else {
-            return (job, Outcome::Configs(Err(Reason::Unanswered)));
+            return job.task.failed(Reason::Unanswered);
         };
 
-        let outcome = match &job.task {
+        match &job.task {
             Task::DescribeLogDirs { with_sizes } => {
                 Outcome::Disks(self.pool.directories(broker, *with_sizes).await)
             }
@@ -75,8 +84,7 @@ impl Runner {
                 self.add_peers(&mut ends, &known).await;
                 Outcome::LogEndOffsets(ends)
             }
-        };
-        (job, outcome)
+        }
     }
 
     async fn own_topics(&self, broker: &Target, names: &[String]) -> Result<Vec<OwnTopic>, Reason> {

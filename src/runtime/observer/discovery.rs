@@ -56,7 +56,11 @@ async fn discover(
 
     let mut reasons = Vec::new();
     let mut furthest = Obstacle::WrongPort;
-    while let Some(Ok((outcome, server))) = calls.join_next().await {
+    while let Some(call) = calls.join_next().await {
+        // After a panic in one call, another server may still respond.
+        let Ok((outcome, server)) = call else {
+            continue;
+        };
         let (obstacle, reason) = match outcome {
             Ok(Ok(cluster)) => return Ok(cluster),
             Ok(Err(refusal)) => refusal,

@@ -78,7 +78,8 @@ impl Leader {
         }
 
         while let Some(outcome) = attempts.join_next().await {
-            match outcome.ok()? {
+            // After a panic in one attempt, another server may still respond.
+            match outcome.unwrap_or(Err(None)) {
                 Ok(leader) => return Some(leader),
                 // Only the first leader that a server names is tried.
                 Err(Some(named)) if !known.contains(&named) && known.len() == servers.len() => {

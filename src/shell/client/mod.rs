@@ -9,8 +9,10 @@
 //! `cli/logging.rs` gives them those names.
 
 pub mod brokers;
+mod panics;
 pub mod peer;
 
+pub use self::panics::{QueryPanic, catch_panic};
 pub use self::peer::{Outgoing, PeerSettings, PeerStatus, Peers};
 
 /// The client id of kraftd's own tools and probes.

@@ -203,7 +203,7 @@ impl ClientView {
     async fn read(&mut self, depth: Depth) -> anyhow::Result<()> {
         let address = self.addresses[0].clone();
         self.has_begun_listing = false;
-        let mut connection = match self.connection.take().filter(Connection::is_logged_in) {
+        let mut connection = match self.connection.take().filter(Connection::is_reusable) {
             Some(open) => open,
             None => Connection::open(&self.settings, &address)
                 .await

@@ -9,8 +9,8 @@ use std::time::Duration;
 use kraftd_common::pause::Pause;
 use kraftd_core::raft::DescribeQuorumResponse;
 use kraftd_core::types::{ErrorCode, HostPort};
-use kraftd_shell::client::PeerSettings;
 use kraftd_shell::client::peer::{Connection, PeerError};
+use kraftd_shell::client::{PeerSettings, QueryPanic};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
@@ -45,7 +45,7 @@ impl Reports {
         }
 
         let mut connection = match self.idle.take() {
-            Some((address, open)) if address == *broker && open.is_logged_in() => open,
+            Some((address, open)) if address == *broker && open.is_reusable() => open,
             _ => Connection::open(settings, broker)
                 .await?
                 .with_timeout(REPORT_TIMEOUT),
@@ -60,11 +60,11 @@ impl Reports {
             let response = connection.describe_quorum().await?;
             Ok((connection, response))
         });
-        let Ok(Ok(result)) = timeout(settings.request_timeout, &mut query).await else {
+        let Ok(ended) = timeout(settings.request_timeout, &mut query).await else {
             self.unanswered.insert(broker.clone(), query);
             return Ok(Err(ErrorCode::RequestTimedOut));
         };
-        let (connection, response) = result?;
+        let (connection, response) = ended.map_err(|_| QueryPanic)??;
         self.idle = Some((broker.clone(), connection));
 
         let code = response.error.code();

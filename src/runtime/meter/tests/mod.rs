@@ -1,5 +1,6 @@
-//! No task of the meter's thread keeps an image while it waits. An old image keeps a copy of each
-//! partition that has changed since, which the fencing of a broker makes a copy of all.
+//! The tasks of the meter's thread.
+
+mod panics;
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -76,6 +77,8 @@ fn observer() -> (Duty, Arc<Live>) {
     (duty, live)
 }
 
+/// An old image keeps a copy of each partition that has changed since, which the fencing of a
+/// broker makes a copy of all.
 #[tokio::test]
 async fn waiting_meter_keeps_no_image() {
     const WAITS: usize = 12;

@@ -118,13 +118,13 @@ impl BrokerClient {
         Err(FailedQuery::new(step, failure))
     }
 
-    /// Takes the `kept` connection if its SASL session still lasts, or else opens a new one.
+    /// Takes the `kept` connection if it is still usable, or else opens a new one.
     pub(super) async fn kept_or_new(
         &self,
         kept: &mut Option<Identified>,
         to: &Recipient,
     ) -> Result<Identified, QueryFailure> {
-        if let Some(broker) = kept.take().filter(|old| old.connection.is_logged_in()) {
+        if let Some(broker) = kept.take().filter(|old| old.connection.is_reusable()) {
             return Ok(broker);
         }
         let opened = Box::pin(self.open(to, RESPONSE_BYTES_MAX)).await;
@@ -164,7 +164,8 @@ impl BrokerClient {
     }
 
     /// Like [`Self::query`], over the `kept` connection or a new one, which is kept if it has
-    /// worked.
+    /// worked. If the broker closes the kept connection, the query is repeated over a new one; see
+    /// [`is_closed_while_kept`].
     pub(super) async fn query_over(
         &self,
         kept: &mut Option<Identified>,
@@ -172,6 +173,7 @@ impl BrokerClient {
         wanted: Wanted,
         partitions: &[QueriedPartition],
     ) -> LogEnds {
+        let was_kept = kept.is_some();
         let mut broker = self.kept_or_new(kept, to).await?;
 
         let mut ends = Vec::with_capacity(partitions.len());
@@ -194,6 +196,9 @@ impl BrokerClient {
                 Ok(found) => ends.extend(found),
                 Err(error) => {
                     drop(broker);
+                    if is_closed_while_kept(was_kept, &error) {
+                        return Box::pin(self.query_over(kept, to, wanted, partitions)).await;
+                    }
                     return Err(Box::pin(explain(&self.settings, &to.address, error)).await);
                 }
             }
@@ -215,11 +220,29 @@ impl BrokerClient {
         kept: &mut Option<Identified>,
         to: &Recipient,
     ) -> Result<i64, QueryFailure> {
-        let mut broker = self.kept_or_new(kept, to).await?;
-        let features = broker.connection.describe_features().await?;
-        *kept = Some(broker);
-        Ok(features.epoch)
+        loop {
+            let was_kept = kept.is_some();
+            let mut broker = self.kept_or_new(kept, to).await?;
+            match broker.connection.describe_features().await {
+                Ok(features) => {
+                    *kept = Some(broker);
+                    return Ok(features.epoch);
+                }
+                Err(error) if is_closed_while_kept(was_kept, &error) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
     }
+}
+
+/// Whether a request may have failed only because its connection was kept from an earlier query.
+/// The broker can close an idle connection just as the request is sent, and a proxy can forget one
+/// without telling us. Only a new connection then shows the state of the broker.
+///
+/// All queries of brokers only read, so they are safe to repeat. A timeout is not repeated: it is
+/// evidence, and the request may still occupy a thread of the broker.
+pub(super) fn is_closed_while_kept(was_kept: bool, error: &PeerError) -> bool {
+    was_kept && error.fault == CallFault::Closed
 }
 
 /// A failed query, with the step at which it has failed.

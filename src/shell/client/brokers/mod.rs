@@ -26,7 +26,8 @@ use std::sync::Arc;
 use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
 use kraftd_core::controller::safeguards::{CrashSignal, PortProbe};
 use kraftd_core::node::Event;
-use kraftd_core::types::log_end::{LogAnswer, LogQuery};
+use kraftd_core::types::PortState;
+use kraftd_core::types::log_end::{LogAnswer, LogQuery, QueryFailure};
 use tokio::runtime::Handle;
 
 pub use self::client::{BrokerClient, Recipient, address_of};
@@ -38,6 +39,7 @@ pub use self::queries::BROKER_TIMEOUT;
 use self::queries::Queries;
 pub use self::rounds::Rounds;
 pub use self::trial::Trier;
+use super::catch_panic;
 use super::peer::PeerSettings;
 use crate::net::aside;
 pub use crate::wire::log_ends::Edge;
@@ -70,7 +72,8 @@ impl SafeguardClient {
         let notify = Arc::clone(&self.notify);
         let queries = Arc::clone(&self.queries);
         self.runtime.spawn(aside::run(async move {
-            let ends = queries.run(&query).await;
+            let ends = catch_panic(queries.run(&query)).await;
+            let ends = ends.unwrap_or_else(|panic| Err(QueryFailure::Failed(panic.to_string())));
             notify(Event::LogEnds(Box::new(LogAnswer { query, ends })));
         }));
     }
@@ -79,7 +82,8 @@ impl SafeguardClient {
     pub fn probe(&self, mut probe: PortProbe) {
         let notify = Arc::clone(&self.notify);
         self.runtime.spawn(async move {
-            let state = probe::for_controller(&mut probe).await;
+            let state = catch_panic(probe::for_controller(&mut probe)).await;
+            let state = state.unwrap_or(PortState::Unknown);
             notify(Event::Broker(Box::new(CrashSignal::Probed(probe, state))));
         });
     }

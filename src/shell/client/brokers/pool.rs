@@ -16,7 +16,7 @@ use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::client::{BrokerClient, FailedQuery, Recipient, address_of};
+use super::client::{BrokerClient, FailedQuery, Recipient, address_of, is_closed_while_kept};
 use super::cluster::ListedTopic;
 use super::log_ends::{self, Identified};
 use crate::client::peer::connection::Connection;
@@ -155,28 +155,31 @@ impl Pool {
     }
 
     pub async fn directories(&self, to: &Target, sizes: bool) -> Result<Vec<Directory>, Reason> {
-        let mut open = self.take(to).await?;
-        open.connection = open.connection.with_timeout(self.disks_timeout);
-        let result = open.connection.list_directories(sizes).await;
         let usual_timeout = self.client.settings.request_timeout;
-        open.connection = open.connection.with_timeout(usual_timeout);
-        self.finish(to, open, result)?
-            .ok_or(Reason::Denied(Right::DescribeCluster))
+        let listed = self.query(to, |mut open| async move {
+            open.connection = open.connection.with_timeout(self.disks_timeout);
+            let directories = open.connection.list_directories(sizes).await?;
+            open.connection = open.connection.with_timeout(usual_timeout);
+            Ok((directories, open))
+        });
+        listed.await?.ok_or(Reason::Denied(Right::DescribeCluster))
     }
 
     /// Sends `question` to a broker. Once the broker has denied access to its configs, a question
     /// about them only checks that it responds.
     pub async fn describe(&self, to: &Target, question: &Question) -> Described {
         let (_, is_fenced) = to.registration;
-        let mut open = self.take(to).await.map_err(|why| match why {
+        let hides = self.with_state(to, |known| known.hides_settings);
+        let described = self.query(to, |mut open| async move {
+            let found = describe(&mut open.connection, to.id, question, hides).await?;
+            Ok((found, open))
+        });
+        let found = described.await.map_err(|why| match why {
             // A process that has not proven its id is no sign of life.
             Reason::Denied(_) if is_fenced => Reason::Other(why.to_string()),
             _ => why,
         })?;
 
-        let hides = self.with_state(to, |known| known.hides_settings);
-        let result = describe(&mut open.connection, to.id, question, hides).await;
-        let found = self.finish(to, open, result)?;
         self.with_state(to, |known| known.hides_settings |= found.is_none());
         found.ok_or(Reason::Denied(Right::DescribeConfigs))
     }
@@ -197,36 +200,44 @@ impl Pool {
     }
 
     async fn time_request(&self, to: &Target, start: Instant) -> Result<Duration, Reason> {
-        let mut open = self.take(to).await?;
-        let opening = start.elapsed();
+        self.query(to, |mut open| async move {
+            let opening = start.elapsed();
+            open.connection.describe_features().await?;
+            let request = start.elapsed() - opening;
 
-        let result = open.connection.describe_features().await;
-        let request = start.elapsed() - opening;
-        self.finish(to, open, result)?;
-
-        // A broker can also stall while the connection opens. The expected round trips are
-        // subtracted, so that high network latency does not count as a stall.
-        let stall = opening.saturating_sub(request * OPENING_ROUND_TRIPS);
-        Ok(request.max(stall))
+            // A broker can also stall while the connection opens. The expected round trips are
+            // subtracted, so that high network latency does not count as a stall.
+            let stall = opening.saturating_sub(request * OPENING_ROUND_TRIPS);
+            Ok((request.max(stall), open))
+        })
+        .await
     }
 
     /// Opens a new connection, and closes it.
     pub async fn connect(&self, to: &Target) -> Result<Handshake, Reason> {
-        Box::pin(self.client.try_connection(&to.recipient()?)).await
+        let handshake = Box::pin(self.client.try_connection(&to.recipient()?)).await?;
+
+        // The port responds again, so other queries must not fail with the error of its outage.
+        self.with_state(to, |known| {
+            known.failure.take_if(|(_, why)| why.symptom().is_some());
+        });
+        Ok(handshake)
     }
 
     /// What the broker's coordinator answers for each group.
     pub async fn groups(&self, to: &Target, names: &[&str]) -> Result<Vec<ErrorCode>, Reason> {
-        let mut open = self.take(to).await?;
-        let result = open.connection.describe_groups(names).await;
-        self.finish(to, open, result)?
+        self.query(to, |mut open| async move {
+            Ok((open.connection.describe_groups(names).await?, open))
+        })
+        .await?
     }
 
     /// The topics with these names, as the broker knows them now.
     pub async fn topics(&self, to: &Target, names: &[String]) -> Result<Vec<ListedTopic>, Reason> {
-        let mut open = self.take(to).await?;
-        let result = open.connection.list_these_topics(names).await;
-        self.finish(to, open, result)
+        self.query(to, |mut open| async move {
+            Ok((open.connection.list_these_topics(names).await?, open))
+        })
+        .await
     }
 
     pub async fn offsets(
@@ -235,9 +246,11 @@ impl Pool {
         partitions: &[QueriedPartition],
         edge: Edge,
     ) -> Result<Vec<Result<LogEnd, NoLogEnd>>, Reason> {
-        let mut open = self.take(to).await?;
-        let result = log_ends::sample(&mut open.connection, partitions, edge).await;
-        self.finish(to, open, result)
+        self.query(to, |mut open| async move {
+            let ends = log_ends::sample(&mut open.connection, partitions, edge).await?;
+            Ok((ends, open))
+        })
+        .await
     }
 
     /// Shortens each backoff, so that a new ACL or new credentials soon take effect.
@@ -268,20 +281,46 @@ impl Pool {
         (Instant::now() < end).then_some(why)
     }
 
+    /// Takes an idle connection that is still usable, and closes those that are not.
     pub(super) fn idle(&self, to: &Target) -> Option<Identified> {
-        let open = self.with_state(to, |known| known.idle.pop());
-        open.filter(|open| open.connection.is_logged_in())
+        self.with_state(to, |known| {
+            known.idle.retain(|open| open.connection.is_reusable());
+            known.idle.pop()
+        })
     }
 
-    /// Takes an idle connection or opens a new one, unless the broker is in its backoff.
-    async fn take(&self, to: &Target) -> Result<Identified, Reason> {
+    /// Runs `request` over an idle connection or a new one, unless the broker is in its backoff.
+    /// `request` hands the connection back with its result, and can be called twice; see
+    /// [`is_closed_while_kept`]. A failure starts the backoff.
+    async fn query<T, F>(&self, to: &Target, request: impl Fn(Identified) -> F) -> Result<T, Reason>
+    where
+        F: Future<Output = Result<(T, Identified), PeerError>>,
+    {
         if let Some(why) = self.failure(to) {
             return Err(why);
         }
-        if let Some(open) = self.idle(to) {
-            return Ok(open);
-        }
 
+        let mut kept = self.idle(to);
+        loop {
+            let was_kept = kept.is_some();
+            let open = match kept.take() {
+                Some(open) => open,
+                None => self.open(to).await?,
+            };
+
+            match Box::pin(request(open)).await {
+                Ok((value, open)) => {
+                    self.keep(to, open);
+                    return Ok(value);
+                }
+                Err(error) if is_closed_while_kept(was_kept, &error) => {}
+                Err(error) => return Err(self.fail(to, error.into())),
+            }
+        }
+    }
+
+    /// Opens a new connection. A failure starts the backoff.
+    async fn open(&self, to: &Target) -> Result<Identified, Reason> {
         let recipient = to.recipient()?;
         let opened = if to.needs_proof {
             Box::pin(self.client.open(&recipient, RESPONSE_BYTES_MAX)).await
@@ -328,18 +367,6 @@ impl Pool {
                 known.idle.push(open);
             }
         }
-    }
-
-    /// Ends a query: keeps the connection after a success, or else starts the backoff.
-    fn finish<T>(
-        &self,
-        to: &Target,
-        open: Identified,
-        result: Result<T, PeerError>,
-    ) -> Result<T, Reason> {
-        let value = result.map_err(|error| self.fail(to, error.into()))?;
-        self.keep(to, open);
-        Ok(value)
     }
 }
 

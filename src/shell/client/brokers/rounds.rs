@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::client::{FailedQuery, Recipient};
 use super::pool::{Pool, Target};
+use crate::client::catch_panic;
 
 /// A broker without an answer for this time is silent. The timeout of the pool is longer, and would
 /// look like a failure.
@@ -129,7 +130,7 @@ impl Rounds {
         });
 
         for (broker, (epoch, target, to)) in targets {
-            let visit = Visit {
+            let mut visit = Visit {
                 broker,
                 epoch,
                 reaction: OffsetQueryResult::Failed,
@@ -137,8 +138,16 @@ impl Rounds {
                 answers: Vec::new(),
             };
             let broker_queries = queries.extract_if(.., |query| query.broker == broker);
-            let work = visit.run(Arc::clone(pool), target, to, broker_queries.collect());
-            self.visits.spawn(Box::pin(work));
+            let broker_queries = broker_queries.collect();
+            let pool = Arc::clone(pool);
+            self.visits.spawn(async move {
+                // Each visit must end with a result, or its broker would stay busy for good.
+                let ended = catch_panic(visit.run(pool, target, to, broker_queries)).await;
+                if let Err(panic) = ended {
+                    visit.failure = Some(QueryFailure::Failed(panic.to_string()));
+                }
+                visit
+            });
         }
     }
 
@@ -165,12 +174,12 @@ impl Rounds {
 
 impl Visit {
     async fn run(
-        mut self,
+        &mut self,
         pool: Arc<Pool>,
         target: Target,
         to: Recipient,
         queries: Vec<LogQuery>,
-    ) -> Self {
+    ) {
         let late = || QueryFailure::Failed("no response in time".to_owned());
         let mut kept = pool.idle(&target);
         let client = &pool.client;
@@ -199,6 +208,5 @@ impl Visit {
         } else if let Some(refusal) = self.failure.clone().filter(QueryFailure::is_refusal) {
             pool.fail(&target, FailedQuery::new(CallStep::Login, refusal));
         }
-        self
     }
 }

@@ -10,6 +10,8 @@ use kraftd_common::reason::CallStep;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{CallFault, PeerRequest, Request};
 use kraftd_core::types::CallId;
+use rustix::io::Errno;
+use rustix::net::{RecvFlags, recv};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
@@ -148,9 +150,16 @@ impl Connection {
             .unwrap_or(Handshake::WITHOUT_TLS)
     }
 
-    /// Whether the SASL session still lasts.
-    pub fn is_logged_in(&self) -> bool {
-        self.renew_at.is_none_or(|end| Instant::now() < end)
+    /// Whether this idle connection can take another request: its SASL session still lasts, and the
+    /// other side has not closed it, as Kafka does after `connections.max.idle.ms`.
+    pub fn is_reusable(&self) -> bool {
+        let has_session = self.renew_at.is_none_or(|end| Instant::now() < end);
+
+        // No response is pending, so anything to read is the end of the stream, an error or a TLS
+        // alert. This asks the kernel, because tokio may not have polled the socket yet.
+        let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+        let peeked = recv(self.stream.tcp(), &mut [0; 1], flags);
+        has_session && matches!(peeked, Err(Errno::WOULDBLOCK))
     }
 
     /// The bytes that were received and are no response.

@@ -5,6 +5,7 @@ use std::io;
 use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason};
 use kraftd_core::raft::CallFault;
 
+use crate::client::panics::QueryPanic;
 use crate::net::{Tls, TlsFailure};
 use crate::wire::raft::client_responses::Garbage;
 
@@ -94,6 +95,12 @@ impl From<io::Error> for PeerError {
             fault: fault_of(&error),
             ..of_handshake(&error, text_of(&error))
         }
+    }
+}
+
+impl From<QueryPanic> for PeerError {
+    fn from(panic: QueryPanic) -> Self {
+        garbage(panic.to_string())
     }
 }
 

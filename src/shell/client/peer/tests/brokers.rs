@@ -12,7 +12,7 @@ use crate::client::brokers::{BrokerClient, Recipient};
 use crate::config::HostPort;
 use crate::tests::hex;
 
-const BROKER: [(i16, i16, i16); 3] = [(1, 4, 17), (2, 1, 9), (18, 0, 5)];
+pub(super) const BROKER: [(i16, i16, i16); 3] = [(1, 4, 17), (2, 1, 9), (18, 0, 5)];
 
 impl Server {
     async fn query_of(
@@ -37,7 +37,7 @@ impl Server {
 
 impl Serving {
     /// The two ApiVersions with which a connection to a broker begins.
-    async fn greet(&mut self) {
+    pub(super) async fn greet(&mut self) {
         self.versions(&BROKER).await;
         let (header, _) = self.request().await;
         self.reply(header.correlation_id, false, &[0, 0, 1, 0, 0, 0, 0, 0])
@@ -45,7 +45,7 @@ impl Serving {
     }
 }
 
-fn partitions(count: i32) -> Vec<QueriedPartition> {
+pub(super) fn partitions(count: i32) -> Vec<QueriedPartition> {
     Vec::from_iter((0..count).map(|index| QueriedPartition {
         topic: "orders".into(),
         topic_id: Uuid::from_u128(7),

@@ -22,6 +22,7 @@ use crate::wire::frame::HeaderStart;
 mod brokers;
 mod calls;
 mod faults;
+mod idle;
 mod keeping;
 pub(crate) mod protocol;
 mod registering;

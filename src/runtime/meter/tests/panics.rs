@@ -1,0 +1,72 @@
+//! A query that panics is not blamed on its broker, and is sent again.
+
+use std::net::TcpListener;
+
+use kraftd_common::reason::Reason;
+use kraftd_core::records::Endpoint;
+use kraftd_diagnosis::facts::meter::job::Pace;
+use kraftd_shell::client::QueryPanic;
+use kraftd_shell::client::brokers::Rounds;
+
+use super::*;
+
+/// Runs `scene` with one active broker, on a runtime without IO, where each connection panics.
+fn with_panicking_queries(scene: impl AsyncFnOnce(Arc<Pool>, Image)) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let broker = RegisterBrokerRecord {
+        broker_id: 1,
+        fenced: false,
+        end_points: vec![Endpoint {
+            name: "CLIENTS".to_owned(),
+            host: "127.0.0.1".to_owned(),
+            port: listener.local_addr().unwrap().port(),
+            ..Endpoint::default()
+        }],
+        ..RegisterBrokerRecord::default()
+    };
+    let mut image = Image::default();
+    image.replay(&broker.into(), Offset(1)).unwrap();
+
+    let pool = Arc::new(Pool::new(PeerSettings::for_brokers(), String::new(), None));
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.enable_time().build().unwrap();
+    let limited = async { tokio::time::timeout(Duration::from_secs(60), scene(pool, image)).await };
+    runtime
+        .block_on(limited)
+        .expect("the measurement has ended");
+}
+
+#[test]
+fn panic_is_the_outcome_of_a_job() {
+    with_panicking_queries(async |pool, image| {
+        let options = MeterOptions {
+            pace: Pace::Quick,
+            ..MeterOptions::default()
+        };
+        let mut running = Measurement::new(Meter::new(options, BTreeSet::new()), pool);
+
+        let panic = Reason::from(QueryPanic);
+        loop {
+            running.tick(|| (image.clone(), None), 90).await;
+            let brokers = running.meter.facts(running.present(&image, None, 90));
+            if brokers[&1].disks.gap() == Some(&panic) {
+                break;
+            }
+        }
+    });
+}
+
+#[test]
+fn broker_is_visited_again_after_a_panic() {
+    with_panicking_queries(async |pool, image| {
+        let mut rounds = Rounds::new(pool, 1);
+        let mut panic_count = 0;
+        while panic_count < 2 {
+            assert!(rounds.next(|| image.clone()).await.is_empty());
+            if let Some(obstacle) = rounds.take_obstacle() {
+                assert!(obstacle.to_string().ends_with(&QueryPanic.to_string()));
+                panic_count += 1;
+            }
+        }
+    });
+}
