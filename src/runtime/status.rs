@@ -8,7 +8,10 @@ use kraftd_core::node::{Connection, Node, Reachability, Replica, Status};
 use kraftd_core::raft::{DescribeQuorumResponse, PeerName, RoleName};
 use kraftd_core::types::protection::Standing;
 use kraftd_core::types::report::NodeReport;
+use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{Epoch, Instant, NodeId, Now, Timestamp};
+use kraftd_diagnosis::facts::quorum::Contact;
+use kraftd_diagnosis::health;
 use kraftd_shell::client::{PeerStatus, Peers};
 use kraftd_shell::net::Tls;
 use kraftd_shell::server::refusals::refusals;
@@ -96,13 +99,15 @@ impl Reporter {
         if let Some(described) = &*self.probed.described.load() {
             add_described(&mut status, described);
         }
-        self.add_connections(&mut status, now, peers.status());
+        self.add_connections(&mut status, now, peers);
         Some(status)
     }
 
-    fn add_connections(&mut self, status: &mut Status, now: Now, peers: Vec<PeerStatus>) {
+    fn add_connections(&mut self, status: &mut Status, now: Now, peers: &Peers) {
+        forget_ended_outages(status, peers);
+
         let before = std::mem::take(&mut self.failing_since);
-        for peer in peers {
+        for peer in peers.status() {
             let since = before.get(&peer.name).copied().unwrap_or(now.instant);
             let failing_since = peer.error.is_some().then_some(since);
             if failing_since.is_some() {
@@ -112,25 +117,72 @@ impl Reporter {
             let ago = peer.seen.and_then(|ago| ago.as_millis().try_into().ok());
             let connection = Connection {
                 is_open: peer.connected.is_some(),
-                error: peer.error,
+                error: peer.error.clone(),
                 failing_since: failing_since.map(|since| now.wall_at(since)),
                 last_response: ago.map(|ms: i64| Timestamp(status.at.0 - ms)),
             };
 
             let address = Replica::address(&peer.host, peer.port);
-            // An observer of a static quorum calls the voters as bootstrap servers.
-            let voter = status.voters.iter_mut().find(|voter| {
-                peer.name == PeerName::Node(voter.id) || voter.address.as_ref() == Some(&address)
-            });
-            let is_older = |known: &Connection| known.last_response < connection.last_response;
-            if let Some(voter) = voter
-                && voter.connection.as_ref().is_none_or(is_older)
+            let mut voters = status.voters.iter_mut();
+            let is_worse = |known: &Connection| has_better_evidence(&connection, known);
+            if let Some(voter) = voters.find(|voter| leads_to(&peer, voter))
+                && voter.connection.as_ref().is_none_or(is_worse)
             {
                 voter.connection = Some(connection.clone());
             }
             if matches!(peer.name, PeerName::Bootstrap(_)) {
                 status.bootstrap_servers.push((address, connection));
             }
+        }
+    }
+}
+
+/// Whether `peer` is a connection to `voter`. There can be two, because an observer also calls the
+/// voters as bootstrap servers.
+fn leads_to(peer: &PeerStatus, voter: &Replica) -> bool {
+    peer.name == PeerName::Node(voter.id)
+        || voter.address == Some(Replica::address(&peer.host, peer.port))
+}
+
+/// Whether `connection` shows the state of a voter better than `other`, which leads there too.
+fn has_better_evidence(connection: &Connection, other: &Connection) -> bool {
+    // If both fail, the first failure is the start of the outage, unless the voter has responded on
+    // the other connection since.
+    if let (Some(since), Some(other_since)) = (connection.failing_since, other.failing_since) {
+        return if since < other_since {
+            other.last_response <= Some(since)
+        } else {
+            connection.last_response > Some(other_since)
+        };
+    }
+
+    let last_event =
+        |connection: &Connection| connection.failing_since.or(connection.last_response);
+    last_event(connection) > last_event(other)
+}
+
+/// Whether the leader reports that the voter has missed several fetches.
+pub(super) fn is_late(status: &Status, voter: &Replica) -> bool {
+    let contact = health::reported_progress(status, voter).contact(STOP_EVIDENCE_MS);
+    health::leader_progress(status).is_some() && contact == Contact::NotFetching
+}
+
+/// Ends the failures of connections that this node no longer tries.
+///
+/// While there is a leader, a node that is not a voter connects to no other controller, so it does
+/// not notice when one comes back. The time and the cause of that outage would then be shown for
+/// the next one. So such a failure lasts only while the leader confirms that the voter is missing.
+fn forget_ended_outages(status: &Status, peers: &Peers) {
+    let Some(leader) = status.leader else {
+        return;
+    };
+
+    for peer in peers.status() {
+        let mut voters = status.voters.iter();
+        let is_missing = voters.any(|voter| leads_to(&peer, voter) && is_late(status, voter));
+        // A failure of the connection to the leader is the start of an outage.
+        if peer.error.is_some() && !is_missing && peer.name != PeerName::Node(leader) {
+            peers.forget_untested_failure(peer.name);
         }
     }
 }
@@ -193,6 +245,105 @@ fn add_described(
             let others = refusals.filter(|refusal| refusal.controller != status.node_id);
             status.refusals.extend(others.cloned());
             status.leader_disk_overdue_ms = own.disk_overdue_ms;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use kraftd_core::raft::Peer;
+    use kraftd_core::types::Offset;
+    use kraftd_shell::client::PeerSettings;
+    use tokio::net::TcpSocket;
+    use tokio::runtime::Handle;
+    use tokio::task::yield_now;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const NOW: Timestamp = Timestamp(600_000);
+
+    /// An observer's status, in which voter 1 leads, voter 2 fetches, and voter 3 is missing.
+    fn status_with_leader() -> Status {
+        let voter = |id, last_fetch| Replica {
+            id: NodeId(id),
+            log_end: Some(Offset(1)),
+            last_fetch: Some(last_fetch),
+            ..Replica::default()
+        };
+        Status {
+            at: NOW,
+            leader: Some(NodeId(1)),
+            voters: vec![voter(1, NOW), voter(2, NOW), voter(3, Timestamp(0))],
+            ..Status::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn outage_of_a_voter_ends_when_it_fetches_again() {
+        // A port that is bound, but refuses connections.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let peer = |id| Peer {
+            name: PeerName::Node(NodeId(id)),
+            host: "127.0.0.1".to_owned(),
+            port: socket.local_addr().unwrap().port(),
+        };
+        let peers = Peers::new(PeerSettings::for_brokers(), Handle::current(), |_| ());
+
+        let mut reporter = Reporter::default();
+        let mut await_unreachable = async |mut status: Status, expected: &[i32]| loop {
+            yield_now().await;
+            status
+                .voters
+                .iter_mut()
+                .for_each(|voter| voter.connection = None);
+            reporter.add_connections(&mut status, Now::default(), &peers);
+
+            let failing = status.voters.iter().filter_map(|voter| {
+                voter.connection.as_ref()?.failing_since?;
+                Some(voter.id.0)
+            });
+            if Vec::from_iter(failing) == expected {
+                return;
+            }
+        };
+
+        let scene = async {
+            peers.keep_open(&[peer(1), peer(2), peer(3)]);
+            await_unreachable(status_with_leader(), &[1, 2, 3]).await;
+
+            peers.keep_open(&[]);
+            await_unreachable(status_with_leader(), &[1, 3]).await;
+
+            // The old failure does not come back when the quorum is lost.
+            let leaderless = Status {
+                leader: None,
+                ..status_with_leader()
+            };
+            await_unreachable(leaderless, &[1, 3]).await;
+        };
+        timeout(Duration::from_secs(60), scene).await.unwrap();
+    }
+
+    #[test]
+    fn of_two_connections_the_one_that_shows_the_present_outage_counts() {
+        let connection = |last_response, failing_since: Option<i64>| Connection {
+            last_response: Some(Timestamp(last_response)),
+            failing_since: failing_since.map(Timestamp),
+            ..Connection::default()
+        };
+
+        for (better, worse) in [
+            (connection(3, None), connection(1, Some(2))),
+            (connection(1, Some(3)), connection(2, None)),
+            (connection(3, Some(4)), connection(1, Some(2))),
+            (connection(1, Some(3)), connection(2, Some(4))),
+        ] {
+            assert!(has_better_evidence(&better, &worse), "{better:?}");
+            assert!(!has_better_evidence(&worse, &better), "{better:?}");
         }
     }
 }

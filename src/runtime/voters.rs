@@ -7,18 +7,16 @@ use std::time::Duration;
 
 use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::node::{Replica, Status};
-use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{HostPort, NodeId, Uuid};
 use kraftd_diagnosis::checks::quorum;
 use kraftd_diagnosis::facts::node::{VoterQueryResult, leadership};
-use kraftd_diagnosis::facts::quorum::Contact;
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_diagnosis::health;
-use kraftd_shell::client::PeerSettings;
+use kraftd_shell::client::{PeerSettings, catch_panic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::status::Probed;
+use super::status::{Probed, is_late};
 use crate::observer::clients::quorum::view;
 use crate::observer::source::live::Live;
 
@@ -96,12 +94,6 @@ impl Absences {
     }
 }
 
-/// Whether the leader reports that the voter has missed several fetches.
-fn is_late(status: &Status, voter: &Replica) -> bool {
-    let contact = health::reported_progress(status, voter).contact(STOP_EVIDENCE_MS);
-    health::leader_progress(status).is_some() && contact == Contact::NotFetching
-}
-
 /// Publishes which voters run kraftd, and their protections.
 fn publish_views(known: &BTreeMap<NodeId, Known>, probed: &Probed) {
     let mut is_kraftd = BTreeMap::new();
@@ -163,8 +155,8 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
                 let peers = peers.clone();
                 let last = old.and_then(|old| old.last_view.clone());
                 queries.spawn(async move {
-                    let view = Box::pin(view::refresh(&peers, &address, id, last)).await;
-                    (id, view)
+                    let view = catch_panic(view::refresh(&peers, &address, id, last)).await;
+                    (id, view.unwrap_or_else(|panic| Err(panic.into())))
                 });
             }
         }

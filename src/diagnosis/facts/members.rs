@@ -339,9 +339,13 @@ impl<'a> Quorum<'a> {
             .copied();
         let progress = if is_retired { None } else { listed_progress };
 
+        // Only voters stay connected to the other voters. Any other controller does not notice when
+        // a voter comes back, and would date a later outage from the first one.
+        let is_voter = |id| self.voters.iter().any(|voter| Some(voter.key.id) == id);
         let silent_durations_ms = self
             .views
             .iter()
+            .filter(|(_, view)| is_voter(view.id))
             .flat_map(|(_, view)| &view.voters)
             .filter(|voter| voter.key.id == id)
             .filter_map(|voter| voter.silent_ms);

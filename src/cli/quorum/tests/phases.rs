@@ -119,3 +119,22 @@ fn command_waits_only_for_an_election_that_can_succeed() {
         survey.stop(running.unwrap());
     }
 }
+
+#[test]
+fn controller_that_is_no_voter_does_not_date_an_outage() {
+    let mut survey = Survey::healthy();
+    survey.view(0).leader_response = None;
+    survey.0[2].view = Err(refused());
+    survey.view(1).voters[2].silent_ms = Some(6_000);
+
+    // It has not called voter 2 since an earlier outage.
+    let mut outsider = survey.0[1].clone();
+    outsider.address = address_of(&endpoint(3));
+    let view = outsider.view.as_mut().unwrap();
+    view.id = Some(NodeId(3));
+    view.voters[2].silent_ms = Some(120_000);
+    survey.0.push(outsider);
+
+    let facts = ClusterFacts::new(survey.0, None);
+    assert_eq!(facts.controllers().members[2].silent_ms, Some(6_000));
+}

@@ -154,6 +154,12 @@ impl Connector {
         demand.keep_open.is_none() && demand.task.as_ref().is_none_or(AbortHandle::is_finished)
     }
 
+    pub(super) fn forget_untested_failure(&self) {
+        if self.is_unused() {
+            lock(&self.status).error = None;
+        }
+    }
+
     pub(super) fn status(&self) -> PeerStatus {
         PeerStatus {
             seen: lock(&self.last_response).map(|at| at.elapsed()),
@@ -238,7 +244,8 @@ impl Connector {
         let (fault, is_failure) = match end {
             End::HungUp => return self.set_closed("closed after a timeout"),
             End::Unneeded => {
-                self.set_closed("closed, because it was not needed");
+                // This node has closed the connection, which is no failure of the other one.
+                lock(&self.status).connected = None;
                 (CallFault::Closed, false)
             }
             End::Failed(PeerError { fault, text, .. }) => {

@@ -152,6 +152,14 @@ impl Peers {
         }
     }
 
+    /// Forgets why the last connection to `name` has failed, unless this node keeps trying to
+    /// connect, and so notices by itself when the failure ends.
+    pub fn forget_untested_failure(&self, name: PeerName) {
+        if let Some(connector) = lock(&self.connectors).get(&name) {
+            connector.forget_untested_failure();
+        }
+    }
+
     /// The status of all known nodes, by name.
     #[must_use]
     pub fn status(&self) -> Vec<PeerStatus> {

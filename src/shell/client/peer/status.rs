@@ -18,7 +18,7 @@ pub struct PeerStatus {
     pub addresses: Vec<SocketAddr>,
     /// The address of the open connection.
     pub connected: Option<SocketAddr>,
-    /// Why the last attempt failed or the last connection ended; `None` while connected.
+    /// Why the last attempt failed or the last connection broke; `None` while connected.
     pub error: Option<String>,
     /// The time since the last response, or part of a long one.
     pub seen: Option<Duration>,
