@@ -126,6 +126,7 @@ impl Watch {
             Task::Connect | Task::DescribeGroups(_) | Task::FindOpenTransactions(_) => {
                 panic!("see clients.rs")
             }
+            Task::ListTopics(_) => return job.task.failed(Reason::Unanswered),
             Task::MeasureResponseTime => {
                 return Outcome::ResponseMs(Ok((model.response_ms)(moment(job.broker))));
             }
