@@ -92,7 +92,7 @@ fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
         let text = format!("the voters are unknown.{}", String::from_iter(why));
 
         let is_denied =
-            wait::is_client_rejected(&facts.answers) || collect::denial(&facts).is_some();
+            collect::is_client_rejected(&facts.answers) || collect::denial(&facts).is_some();
         let kind = if is_denied {
             FailureKind::Denied
         } else {

@@ -7,9 +7,8 @@ use anyhow::Context as _;
 use kraftd_common::FailureKind;
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::facts::source::NamedSource;
-use kraftd_diagnosis::facts::voter::Answer;
 
-use super::collect::{Collector, now, sleep};
+use super::collect::{Collector, is_client_rejected, now, sleep};
 use super::remote::Remote;
 use super::report;
 
@@ -163,13 +162,6 @@ fn is_transient(error: &anyhow::Error, remote: &Remote) -> bool {
         | FailureKind::TooNew
         | FailureKind::Unreadable => false,
     }
-}
-
-/// Whether TLS or SASL authentication was rejected at every address. An address that has not
-/// responded may still accept the client, so it makes the result false.
-pub(super) fn is_client_rejected(answers: &[Answer]) -> bool {
-    let is_rejection = |answer: &Answer| answer.failure().is_some_and(|call| call.is_rejection);
-    !answers.is_empty() && answers.iter().all(is_rejection)
 }
 
 /// Whether only another client config, permission or release lets a command use its sources.

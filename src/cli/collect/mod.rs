@@ -28,7 +28,7 @@ use super::addresses::SourceArgs;
 use super::past::Past;
 use super::path::volume_of_log_directory;
 use super::remote::{self, Remote};
-use super::{progress, report, wait};
+use super::{progress, report};
 use crate::observer::history::client_events::ChangeLog;
 use crate::observer::source::observation::{Metadata, Observation};
 
@@ -82,9 +82,16 @@ pub(super) fn denial(facts: &ClusterFacts) -> Option<Finding> {
     findings.find(|found| found.check == Check::Denied)
 }
 
+/// Whether TLS or SASL authentication was rejected at every address. An address that has not
+/// responded may still accept the client, so it makes the result false.
+pub(super) fn is_client_rejected(answers: &[Answer]) -> bool {
+    let is_rejection = |answer: &Answer| answer.failure().is_some_and(|call| call.is_rejection);
+    !answers.is_empty() && answers.iter().all(is_rejection)
+}
+
 /// Returns `failure`, as a denial if all controllers have rejected the client.
 fn with_rejection(failure: &Failure, answers: &[Answer]) -> Failure {
-    if wait::is_client_rejected(answers) {
+    if is_client_rejected(answers) {
         FailureKind::Denied.with(failure.text.clone())
     } else {
         failure.clone()

@@ -16,7 +16,7 @@ use kraftd_diagnosis::remedies::Bootstrap;
 use kraftd_diagnosis::{Check, Finding};
 
 use super::addresses::{FetchArgs, RemoteArgs};
-use super::collect::BrokerSession;
+use super::collect::{BrokerSession, is_client_rejected};
 use super::network::Network;
 use super::remote::{Remote, survey};
 use super::report;
@@ -97,8 +97,8 @@ impl Route {
             Ok((network.block_on(survey(&client, &[])), client))
         });
 
-        // Without the leader's own report, a broker may be able to forward it. But that report shows
-        // less, so it must not stand in for controllers that the user has named.
+        // Without the leader's own report, a broker may be able to forward it. But that report
+        // shows less, so it must not stand in for controllers that the user has named.
         let lacks_report = match &direct {
             Ok((answers, _)) => Quorum::new(answers)
                 .leader()
@@ -169,7 +169,7 @@ fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
         code: exit_code(&quorum, &findings),
         output: text.into_bytes(),
         reason: reasons.join(" "),
-        is_final: (is_denied || wait::is_client_rejected(answers)) && !may_forward,
+        is_final: (is_denied || is_client_rejected(answers)) && !may_forward,
     }
 }
 

@@ -88,8 +88,8 @@ pub(super) const fn advice_for_rejection(stage: Stage) -> &'static str {
              returns without a restart. A change of the broker's server.properties needs one."
         }
         Stage::Login => {
-            "If the controllers' listener or users have changed, undo that: the broker then returns \
-             without a restart. New credentials in the broker's server.properties need one."
+            "If the controllers' listener or users have changed, undo that: the broker then \
+             returns without a restart. New credentials in its server.properties need one."
         }
         _ => {
             "Give the broker's principal CLUSTER_ACTION, or put it into the controllers' \

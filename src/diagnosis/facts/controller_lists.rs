@@ -6,7 +6,8 @@
 //! quorum. So an outdated list goes unnoticed until the next change of the leader.
 //!
 //! An address that differs from those of the voters may be an alias or a load balancer. The program
-//! tests such addresses, as [`AddressTestPlan`] says, and adds the results to the facts.
+//! tests such addresses, as [`AddressTestPlan`] says, and adds the results to the facts. It counts
+//! them as untestable unless it also reaches the voters' own ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,9 +60,6 @@ pub(crate) struct ControllerList<'a> {
     pub(crate) brokers: Vec<i32>,
     /// Empty if the list is too long, or malformed.
     pub(crate) destinations: AddressTests,
-    /// Whether an address was tested from behind a tunnel, or with broker access only. The brokers
-    /// may then see another network, so the result proves no fault.
-    pub(crate) is_tested_from_outside: bool,
 }
 
 impl ControllerList<'_> {
@@ -77,9 +75,7 @@ impl ControllerList<'_> {
     pub(crate) fn is_outdated(&self) -> bool {
         let is_useless =
             |to: &Destination| matches!(to, Destination::NonVoter(_) | Destination::NoController);
-        !self.is_tested_from_outside
-            && !self.destinations.is_empty()
-            && self.destinations.values().all(is_useless)
+        !self.destinations.is_empty() && self.destinations.values().all(is_useless)
     }
 }
 
@@ -126,17 +122,13 @@ impl ClusterFacts {
         }
 
         let voters = self.voter_addresses(image);
-        let is_outside =
-            self.source.broker_view().is_some() || self.controllers().is_outside_network;
         let judge = |((key, value), brokers)| {
             let mut destinations = AddressTests::new();
-            let mut is_tested_from_outside = false;
             for address in parse_controller_list(value).unwrap_or_default() {
                 let owners = voters.iter().filter(|(_, own)| own.contains(&address));
                 let owner_ids = BTreeSet::from_iter(owners.map(|(id, _)| *id));
                 let destination = if owner_ids.is_empty() {
-                    is_tested_from_outside |= is_outside;
-                    self.tested_destination(image, &address, is_outside)
+                    self.tested_destination(image, &address)
                 } else {
                     Destination::Voters(owner_ids)
                 };
@@ -146,19 +138,13 @@ impl ClusterFacts {
                 key,
                 brokers,
                 destinations,
-                is_tested_from_outside,
             }
         };
         brokers_by_property.into_iter().map(judge).collect()
     }
 
     /// Where an address leads that differs from those of the voters.
-    fn tested_destination(
-        &self,
-        image: &Image,
-        address: &HostPort,
-        is_outside: bool,
-    ) -> Destination {
+    fn tested_destination(&self, image: &Image, address: &HostPort) -> Destination {
         match self.address_tests.get(address) {
             // Only its registration identifies a controller that does not vote. Its response could
             // have come through a load balancer that also leads to the voters.
@@ -169,7 +155,7 @@ impl ClusterFacts {
             }
             Some(destination) => destination.clone(),
             // An observer with broker access only runs no tests, so no result will arrive.
-            None if is_outside => Destination::Untestable,
+            None if self.source.broker_view().is_some() => Destination::Untestable,
             None => Destination::Pending,
         }
     }

@@ -69,7 +69,7 @@ fn outlook(list: &ControllerList<'_>, available_voters: &BTreeSet<NodeId>) -> Li
     // Beside an address that kraftd can judge, an untestable one is often that of a machine that no
     // longer exists. That is no proof, but too likely for a yes.
     let lacks_result = list.has(|to| matches!(to, Destination::Untestable | Destination::Pending));
-    if lacks_result || list.is_tested_from_outside {
+    if lacks_result {
         ListOutlook::Doubtful
     } else {
         ListOutlook::Fails

@@ -136,9 +136,9 @@ fn status_and_can_stop_follow_from_where_the_addresses_lead() {
 }
 
 #[test]
-fn broker_access_only_proves_a_fault_only_by_equal_addresses() {
+fn broker_access_only_proves_a_fault_if_the_address_could_be_tested() {
     for (servers, in_status, for_leader) in [
-        ("refused:1", "unchecked", "unknown"),
+        ("refused:1", "problem", "no final"),
         ("pending:1", "unchecked", "yes unchecked"),
         ("c11:9093", "fine", "no final"),
         (ALL_VOTERS, "fine", "yes"),

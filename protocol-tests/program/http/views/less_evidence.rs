@@ -1,6 +1,6 @@
 //! The law of the diagnosis: less evidence never gives a better answer.
 //!
-//! A seed decides the troubles of a cluster. Each command that does not say yes with all its sources
+//! A seed decides the troubles of a cluster. Each command that does not say yes with all sources
 //! is asked again while one of the named sources fails, in each way. It must not say yes then.
 //!
 //! The law runs the program, because the commands themselves decide what stands in for a source.
@@ -119,7 +119,7 @@ impl Decoys {
         }
     }
 
-    /// The route to a source that fails in this way. A new source does not compile without its cases.
+    /// The route to a source that fails in this way. A new source compiles only with its cases.
     fn failing_route(&self, site: &Site, source: NamedSource, way: Way) -> Route {
         use NamedSource::{Brokers, Controllers};
         const SASL: &str = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\

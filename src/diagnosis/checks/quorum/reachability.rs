@@ -314,7 +314,8 @@ fn leftover_registration_finding(quorum: &Quorum<'_>, id: NodeId, text: String) 
         let removal = Action::UnregisterController(address_for_kafka_tools(quorum), id);
         match quorum.leader() {
             Some(_) => finding.replace_step(
-                "Its registration can block upgrades. If the controller was retired, unregister it:",
+                "Its registration can block upgrades. If the controller was retired, unregister \
+                 it:",
                 vec![removal.into()],
             ),
             // Without a leader, the voter set may be outdated, so this controller may in fact be a

@@ -56,7 +56,8 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Html {
             (problems(page, entries.get(1..).unwrap_or_default()))
             (losses(page, verdict))
             @for found in verdict.findings().iter().filter(|found| is_prominent(found)) {
-                p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&found.advice.to_string())) }
+                @let advice = found.advice.to_string();
+                p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&advice)) }
             }
             (recent_changes::list(page, Scope::Cluster))
             (advice(page, verdict))
