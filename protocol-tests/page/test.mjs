@@ -400,7 +400,7 @@ test('a refresh and a question', async (t) => {
     });
     assert.equal(copied.split(' ALLOW')[0], names[0]);
     for (const name of names) await ask(name, 'Read', `Allowed by: ${name}`);
-    await ask('User:CN=Jo Doe', 'Read', 'Denied by');
+    await ask('User:CN=Jo Doe', 'Read', 'Denied unless');
   });
 
   await t.test('a long value opens on a click', async () => {

@@ -24,6 +24,8 @@ const LINES_SHOWN: usize = 20;
 pub(super) const JSON: &str = "\
 kraftd access --json: one object
   allowed                true, false, or null if unknown; without --principal, for any principal
+  deniedUnlessSuperUser  whether allowed is false only for those outside super.users, which Kafka
+                         hides; always false with --super-users
   partial                whether a client may need a permission that the question leaves out
   reason, notes          the first line, and the others
   acls                   the ACLs in these lines, the deciding one first: the keys of acls/byId/ID,

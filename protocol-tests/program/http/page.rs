@@ -116,7 +116,10 @@ fn search_and_topic_show_the_acl_that_decides() {
     let answer = client.get(&format!("/api/v1/access?topic=billing.invoices&{question}"));
     let answer = answer.json();
     let lines = [&answer["reason"], &answer["notes"][0]].map(|it| it.as_str().unwrap());
-    assert!(lines[0].starts_with("Denied by: User:* DENY"));
+    assert!(lines[0].starts_with(
+        "Denied unless User:<i>eve is a super user on the brokers: the deciding ACL is User:* DENY"
+    ));
+    assert_eq!(answer["deniedUnlessSuperUser"], true);
     shows(&client, &format!("{topic}&{question}"), &lines);
     let untyped = format!("{topic}&operation=Read&principal=%3Ci%3E");
     shows(&client, &untyped, &["write the type too, as in User:<i>"]);

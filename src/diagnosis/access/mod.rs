@@ -70,6 +70,10 @@ pub struct Answer {
     pub reason: String,
     /// Why the principal is allowed, if it is. The text in `reason` is then built from this value.
     grant: Option<Grant>,
+    /// Why the ACLs deny the operation, if they do, as a clause.
+    denial_cause: String,
+    /// Whether this is a denial that would not hold for a super user whom kraftd does not know of.
+    is_denied_unless_super_user: bool,
     /// The lines that follow the reason, such as other relevant ACLs or the listed principals.
     pub notes: Vec<String>,
     /// The lines that say what the answer assumes. Every output format must show them.
@@ -154,12 +158,35 @@ impl Answer {
         self.mark_unknown(reason);
     }
 
+    /// Says in the first line that a denial does not hold for a super user. Call this if the user
+    /// has not stated `super.users`: Kafka hides that config, so any principal may be in it.
+    pub fn qualify_denial(&mut self, question: &Question<'_>) {
+        if self.allowed != Some(false) {
+            return;
+        }
+
+        let nodes = question.deciding_nodes();
+        self.is_denied_unless_super_user = true;
+        self.reason = match &question.principal {
+            Some(principal) => format!(
+                "Denied unless {} is a super user on {nodes}: {}.",
+                quote(&principal.to_string()),
+                self.denial_cause
+            ),
+            None => format!(
+                "No principal may {}, unless it is a super user on {nodes}.",
+                operation_name(question.operation.code())
+            ),
+        };
+    }
+
     /// Changes the decision to "unknown" for this `reason`, and keeps the old reason as a note.
     fn mark_unknown(&mut self, reason: String) {
         let reason_from_acls = std::mem::replace(&mut self.reason, reason);
         self.notes
             .insert(0, format!("Otherwise: {reason_from_acls}"));
         self.allowed = None;
+        self.is_denied_unless_super_user = false;
     }
 
     /// Marks that a client also needs a permission that the question does not cover.
@@ -208,6 +235,7 @@ impl Answer {
     pub fn json(&self) -> Value {
         json!({
             "allowed": self.allowed,
+            "deniedUnlessSuperUser": self.is_denied_unless_super_user,
             "partial": self.is_partial,
             "reason": self.reason,
             "notes": Vec::from_iter(self.notes.iter().chain(&self.assumptions)),
@@ -324,6 +352,9 @@ impl Question<'_> {
             answer = answer.and(self.answer_for_other_permission(operation, resource, evidence));
         }
 
+        if self.super_users.is_none() {
+            answer.qualify_denial(self);
+        }
         self.mark_if_partial(&mut answer, evidence);
         if let Some(line) = deciding_nodes::explanation_for(self.operation, self.resource) {
             answer.assumptions.insert(0, line);
@@ -546,10 +577,20 @@ impl Question<'_> {
             (Some(true), Reason::MatchingAcl(acl)) => record_grant(Grant::Acl {
                 citation: cite(acl),
             }),
-            (_, Reason::MatchingAcl(acl)) => format!("Denied by: {}.", cite(acl)),
+            (_, Reason::MatchingAcl(acl)) => {
+                let citation = cite(acl);
+                answer.denial_cause = format!("the deciding ACL is {citation}");
+                format!("Denied by: {citation}.")
+            }
             (_, Reason::Default(true)) => record_grant(Grant::NoAcl { nodes }),
-            _ if resource_acls.is_empty() => "Denied: the resource has no ACL.".to_owned(),
-            _ => format!("Denied: no ACL of the resource allows {operation} to {principal_name}."),
+            _ => {
+                answer.denial_cause = if resource_acls.is_empty() {
+                    "the resource has no ACL".to_owned()
+                } else {
+                    format!("no ACL of the resource allows {operation} to {principal_name}")
+                };
+                format!("Denied: {}.", answer.denial_cause)
+            }
         };
 
         // Add a note for each other ACL of the principal that the user might expect to decide.

@@ -60,10 +60,16 @@ pub(super) fn answer(facts: &Facts, settings: &Settings, query: &Query) -> Resul
     question
         .allows_without_acl
         .get_or_insert(allows_without_acl);
+    let are_super_users_assumed = question.super_users.is_none();
     question
         .super_users
         .get_or_insert_with(|| rules.super_users.clone());
+
     let mut answer = facts.seen.access(&question);
+    // The node that authorizes the request may have other super users than this one.
+    if are_super_users_assumed {
+        answer.qualify_denial(&question);
+    }
     answer.assumptions.push(ASSUMED_RULES.to_owned());
     Ok(answer)
 }

@@ -323,3 +323,49 @@ fn acl_without_a_principal_type_lets_only_super_users_pass() {
     };
     assert_eq!(answer(&other_topic, &image).allowed, Some(true));
 }
+
+#[test]
+fn denial_says_first_that_it_assumes_no_super_user() {
+    let mut image = Image::empty();
+    add(&mut image, &["2", "billing.", "4", "User:a", "*", "3", "2"]);
+    let unstated = |principal| Question {
+        super_users: None,
+        ..reading(principal)
+    };
+
+    for (principal, reason) in [
+        (
+            "User:a",
+            "Denied unless User:a is a super user on the brokers: the deciding ACL is User:a DENY \
+             READ on topics with the prefix \"billing.\".",
+        ),
+        (
+            "User:b",
+            "Denied unless User:b is a super user on the brokers: no ACL of the resource allows \
+             READ to User:b.",
+        ),
+        (
+            "",
+            "No principal may READ, unless it is a super user on the brokers.",
+        ),
+    ] {
+        let assumed = unstated(principal).answer(evidence(&image)).json();
+        assert_eq!(assumed["reason"], reason);
+        assert_eq!(assumed["allowed"], false);
+        assert_eq!(assumed["deniedUnlessSuperUser"], true);
+
+        let stated = reading(principal).answer(evidence(&image)).json();
+        assert_eq!(stated["allowed"], false);
+        assert_eq!(stated["deniedUnlessSuperUser"], false);
+    }
+
+    // A denial that becomes "unknown" is no denial any more.
+    let question = unstated("User:a");
+    let mut answer = question.answer(evidence(&image));
+    let unsecured_nodes = NodeIdsByRole {
+        brokers: [1].into(),
+        ..NodeIdsByRole::default()
+    };
+    answer.mark_denial_unknown_if_unsecured(&question, &unsecured_nodes);
+    assert_eq!(answer.json()["deniedUnlessSuperUser"], false);
+}
