@@ -5,6 +5,7 @@ use kraftd_common::FailureKind;
 use kraftd_common::reason::{Reason, Right};
 use kraftd_core::types::format::list;
 
+use super::coverage::unchecked_area_name;
 use super::facts::needs::{Gap, Need};
 use super::facts::source::NamedSource;
 use super::facts::subject::Subject;
@@ -85,20 +86,6 @@ impl MissingFactFix {
     }
 }
 
-/// The name under which the "Not checked" line lists a missing fact, such as "disks". Several kinds
-/// of facts share a name, so that the line stays short.
-const fn area_name(need: Need) -> &'static str {
-    match need {
-        Need::Log => "metadata log",
-        Need::Leader => "quorum",
-        Need::Voters | Need::OwnViews | Need::Storage | Need::VoterSettings => "controllers",
-        Need::LogEnds | Need::Delays | Need::Samples => "replication",
-        Need::Settings | Need::InForce => "broker configs",
-        Need::Responses | Need::Entrance | Need::Certificates => "listeners",
-        _ => need.title(),
-    }
-}
-
 /// Builds a line such as `Not checked: disks, replication (needs DESCRIBE on the cluster)`, without
 /// a final period. `None` if each check that can apply to this cluster has its facts.
 pub(super) fn not_checked_line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<String> {
@@ -111,7 +98,7 @@ pub(super) fn not_checked_line(subject: &Subject<'_>, gaps: &[Gap]) -> Option<St
             MissingFactFix::ReachControllers | MissingFactFix::GrantClusterAction => {
                 "the controllers and their metadata log"
             }
-            _ => area_name(gap.need),
+            _ => unchecked_area_name(gap.need),
         };
         if areas_by_fix.iter().any(|(_, areas)| areas.contains(&area)) {
             continue;

@@ -292,7 +292,7 @@ fn one_line_names_what_is_missing_and_what_would_add_it() {
     }
     assert_eq!(
         cluster.verdict(Scope::Cluster).blind_spots().unwrap(),
-        "Not checked: disks (needs DESCRIBE on the cluster); replication, listeners, broker \
+        "Not checked: disks (needs DESCRIBE on the cluster); replication, response times, broker \
          configs (needs `kraftd status --bootstrap-server`)"
     );
 }
