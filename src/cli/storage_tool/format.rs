@@ -299,6 +299,11 @@ fn check_identity(
     args: &FormatArgs,
     config: &Config,
 ) -> anyhow::Result<()> {
+    // A further log directory of this node has no metadata, also after a migration.
+    if dir == config.metadata_log_dir || meta.node_id != Some(config.node_id) {
+        presence::check_not_of_zookeeper(dir)?;
+    }
+
     if let Some(found) = &meta.cluster_id
         && *found != args.cluster_id
     {

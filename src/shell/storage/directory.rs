@@ -236,6 +236,11 @@ fn check_ids_consistent(
 
     let mut first_cluster_id_and_dir: Option<(&str, &Path)> = None;
     for (index, (dir, meta)) in formatted_dirs.iter().enumerate() {
+        // A further log directory of this node has no metadata, also after a migration.
+        if *dir == options.metadata_log_dir || meta.node_id != Some(options.node_id) {
+            presence::check_not_of_zookeeper(dir)?;
+        }
+
         let path = dir.join(META_PROPERTIES_FILE);
         let Some(id) = meta.cluster_id.as_deref() else {
             let line = "the line cluster.id= with the id of the cluster";

@@ -90,11 +90,47 @@ pub(crate) fn mark_started(root: &Path) -> Result<()> {
     }
 }
 
+/// Refuses the log directory of a broker in ZooKeeper mode. It never had KRaft metadata and may
+/// hold messages, so the usual advice to restore a backup or to remove its data would be wrong.
+///
+/// # Errors
+/// `Identity` if `meta.properties` has version 0 and a `broker.id`, and there is no metadata.
+pub fn check_not_of_zookeeper(root: &Path) -> Result<()> {
+    // Other checks report a file that cannot be read.
+    let path = root.join(META_PROPERTIES_FILE);
+    let Ok(Some(MetaProperties {
+        version: 0,
+        node_id: Some(broker_id),
+        ..
+    })) = MetaProperties::read(&path)
+    else {
+        return Ok(());
+    };
+
+    // A node that has migrated to KRaft can still have version 0.
+    if fs::exists(&root.join(PARTITION_DIR)) || fs::exists(&root.join(BOOTSTRAP_FILE)) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "{} is a log directory of broker {broker_id} from ZooKeeper mode: its \
+         {META_PROPERTIES_FILE} has version 0, and it has no KRaft metadata",
+        root.display()
+    );
+    Err(StorageFault::new(FaultKind::Identity, &path, message).with_help(
+        "leave it to that broker, and give the controller an empty directory of its own. Only the \
+         Java controller of Kafka 3.9 can migrate a cluster from ZooKeeper.",
+    ))
+}
+
 /// Refuses a formatted log directory without metadata.
 ///
 /// # Errors
-/// `Missing` when there is neither a log nor a checkpoint nor `bootstrap.checkpoint`.
+/// `Missing` when there is neither a log nor a checkpoint nor `bootstrap.checkpoint`, and any error
+/// of [`check_not_of_zookeeper`].
 pub(crate) fn check_metadata(root: &Path) -> Result<()> {
+    check_not_of_zookeeper(root)?;
+
     let partition_dir = root.join(PARTITION_DIR);
     let source = Source::open_partition(&partition_dir)?;
 

@@ -147,6 +147,32 @@ fn contradicting_meta_properties_are_refused() {
 }
 
 #[test]
+fn volume_of_zookeeper_broker_is_refused_as_such() {
+    let words = ["from ZooKeeper mode", "leave it to that broker"];
+    let (root, [own, _]) = two(&meta("c", 1, 500), &meta("c", 1, 501));
+    let volume = root.path().join("volume");
+    fs::create_dir(&volume).unwrap();
+    let write = |text| fs::write(volume.join(META_PROPERTIES_FILE), text).unwrap();
+
+    for text in [
+        "version=0\nbroker.id=1\ncluster.id=c\n",
+        "version=0\nbroker.id=1\n",
+        "version=0\nbroker.id=2\ncluster.id=c\n",
+    ] {
+        write(text);
+        refused(&options(&[&volume]), FaultKind::Identity, &words);
+    }
+    refused(&options(&[&own, &volume]), FaultKind::Identity, &words);
+
+    // A node that has migrated keeps version 0 in its directories.
+    for dir in [&own, &volume] {
+        let text = "version=0\nbroker.id=1\ncluster.id=c\n";
+        fs::write(dir.join(META_PROPERTIES_FILE), text).unwrap();
+    }
+    close(open(&options(&[&own, &volume]), |_| ()).unwrap());
+}
+
+#[test]
 fn metadata_in_other_log_directory_is_refused() {
     let (_root, [first, second]) = two(&meta("c", 1, 500), &meta("c", 1, 501));
     fs::create_dir(second.join(PARTITION_DIR)).unwrap();

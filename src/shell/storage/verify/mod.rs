@@ -83,8 +83,13 @@ pub fn verify<'a, S: State>(
     if let Some(Err(fault)) = location.root.as_deref().map(presence::check_metadata)
         && findings.iter().all(|finding| finding.check != "log")
     {
+        // The directory of a broker in ZooKeeper mode is the wrong one, but it is not corrupt.
+        let severity = match fault.kind {
+            FaultKind::Identity => Severity::Wrong,
+            _ => Severity::Rot,
+        };
         findings.push(Finding {
-            severity: Severity::Rot,
+            severity,
             ..Finding::from_fault("log", fault)
         });
     }
