@@ -4,13 +4,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kraftd_common::reason::Reason;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use kraftd_core::image::ConfigResource;
+use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::{CRASH_DETECTION, MIN_ISR};
 use kraftd_core::types::format::{EXAMPLES_MAX, count, examples, form, list};
 
 use super::table::Check;
 use crate::acceptance::Acceptance;
+use crate::facts::cluster::ClusterFacts;
 use crate::facts::condition::Condition;
 use crate::facts::layout::{
     CLEANUP_POLICY_KEY, INTERNAL_TOPICS, SEGMENT_BYTES, THROTTLED_REPLICAS_KEYS,
@@ -21,11 +23,6 @@ use crate::facts::subject::Subject;
 use crate::facts::survey::{PartitionSurvey, Scope};
 use crate::finding::Finding;
 use crate::remedies::{Action, FEWER_REPLICAS_WARNING, LOWER_MIN_ISR_WARNING};
-
-/// The advice if kraftd has to guess the brokers' `min.insync.replicas`.
-pub(crate) const ASSUMED_MIN_ISR_ADVICE: &str = "Set a cluster-wide default, or tell kraftd the \
-    brokers' value: pass --min-isr or --bootstrap-server to this command or to `kraftd observe`, \
-    or set min.insync.replicas in a controller's server.properties.";
 
 const SEGMENT_BYTES_MIN: &str = "1048576";
 
@@ -301,6 +298,41 @@ fn assumed_min_isr_finding(subject: &Subject<'_>, survey: &PartitionSurvey) -> O
     Some(Finding::new(
         Check::MinIsrAssumed,
         text,
-        ASSUMED_MIN_ISR_ADVICE,
+        assumed_min_isr_advice(subject.facts, subject.image()),
     ))
+}
+
+/// The advice if the brokers' static `min.insync.replicas` is unknown. It names only the ways that
+/// work for this process, and that the user has not taken yet.
+pub(crate) fn assumed_min_isr_advice(facts: &ClusterFacts, image: &Image) -> String {
+    let has_broker_addresses = facts.has_queried_brokers
+        || facts.source.broker_view().is_some()
+        || facts.source.broker_failure().is_some();
+    let flags = if has_broker_addresses {
+        "--min-isr"
+    } else {
+        "--min-isr or --bootstrap-server"
+    };
+
+    // A controller reads its own static config, but does not report that value to a command.
+    let how_to_tell = match &facts.local_node {
+        None => format!("pass {flags}"),
+        Some(node) if node.status.is_observer => format!("pass {flags} to `kraftd observe`"),
+        Some(_) => format!("set {MIN_ISR} in this controller's server.properties"),
+    };
+    let advice = format!(
+        "Set a dynamic cluster-wide default, or tell kraftd the brokers' value: {how_to_tell}."
+    );
+
+    // In a rolling restart, the broker that has just returned reports its value a moment later.
+    let failed_query = facts.brokers.iter().find_map(|(id, broker)| {
+        let reason = broker.settings.gap()?;
+        (image.is_active(*id) && *reason != Reason::NotAsked).then_some((id, reason))
+    });
+    match failed_query {
+        Some((id, reason)) => {
+            format!("Broker {id} has not reported its value ({reason}). {advice}")
+        }
+        None => advice,
+    }
 }

@@ -65,6 +65,7 @@ impl ClusterFacts {
     /// Merges this process's measurements of the brokers with the measurements that the quorum's
     /// leader has reported.
     pub fn merge_broker_measurements(&mut self, measured_brokers: Brokers) {
+        self.has_queried_brokers |= !measured_brokers.is_empty();
         for (id, mut local_facts) in measured_brokers {
             let reported_facts = self.brokers.remove(&id).unwrap_or_default();
             merge(&mut local_facts, reported_facts);

@@ -57,6 +57,8 @@ pub struct ClusterFacts {
     pub suspected_brokers: Fact<SuspectedBrokers>,
     /// The facts about each broker. A broker without an entry was not queried.
     pub brokers: Brokers,
+    /// Whether this process has queried brokers itself, and not only read a controller's report.
+    pub has_queried_brokers: bool,
     /// The result of querying each controller.
     pub answers: Vec<Answer>,
     /// Where the addresses lead that brokers list as controllers, but that no voter has.

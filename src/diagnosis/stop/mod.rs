@@ -185,6 +185,7 @@ impl Question<'_> {
             if !lacks_metadata && forecast.unknown_min_isr_count > 0 {
                 awaits_broker_configs = evidence.facts.awaits_broker_settings(image);
                 objections.push(text::unknown_min_isr_objection(
+                    evidence,
                     &forecast,
                     awaits_broker_configs,
                 ));

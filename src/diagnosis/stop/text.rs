@@ -13,7 +13,7 @@ use super::question::{Evidence, Question, Reply};
 use crate::checks::outages::imminent_failures;
 use crate::checks::second_process;
 use crate::checks::table::Check;
-use crate::checks::topics::ASSUMED_MIN_ISR_ADVICE;
+use crate::checks::topics::assumed_min_isr_advice;
 use crate::checks::voter_lists;
 use crate::facts::condition::Condition;
 use crate::facts::layout::Weakness;
@@ -385,12 +385,17 @@ pub(super) fn quorum_objection(
 
 /// Answers "unknown" if it depends on an unknown `min.insync.replicas` whether some partitions stay
 /// writable.
-pub(super) fn unknown_min_isr_objection(forecast: &Forecast, may_be_reported: bool) -> Objection {
+pub(super) fn unknown_min_isr_objection(
+    evidence: Evidence<'_>,
+    forecast: &Forecast,
+    may_be_reported: bool,
+) -> Objection {
     let reason = format!(
         "For {}, min.insync.replicas is unknown: it is set only in the brokers' static config.",
         count(forecast.unknown_min_isr_count, "partition")
     );
-    Objection::unknown(reason, ASSUMED_MIN_ISR_ADVICE).final_if(!may_be_reported)
+    let advice = assumed_min_isr_advice(evidence.facts, evidence.image);
+    Objection::unknown(reason, &advice).final_if(!may_be_reported)
 }
 
 /// The text with which `can-stop` objects to a stop that relies on brokers that may have failed.

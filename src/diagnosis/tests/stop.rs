@@ -1,10 +1,16 @@
 //! `can-stop`. `compat/advice/maintenance.rs` compares its forecast with real stops.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use kraftd_common::reason::Reason;
+use kraftd_core::node::Status;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::facts::broker::BrokerFacts;
+use crate::facts::node::LocalNode;
+use crate::health::LastApplied;
 use crate::stop::{Evidence, Nodes, Question, fault_tolerance_sentence, restart_waves};
 
 /// Brokers that fetch, the voters 11 to 13, and a minimum ISR of 2.
@@ -380,5 +386,55 @@ fn survival_names_the_weakest_failure() {
         cluster.facts.quorum.voters = voters.iter().map(|id| member(*id, 0)).collect();
         let text = fault_tolerance_sentence(&cluster.subject(Scope::Cluster));
         assert!(text.starts_with(start), "{text}");
+    }
+}
+
+#[test]
+fn unknown_min_isr_advises_only_what_is_left_to_do() {
+    let mut cluster = cluster("---");
+    cluster.add(ConfigRecord {
+        resource_type: configs::BROKER,
+        name: MIN_ISR.into(),
+        value: None,
+        ..Default::default()
+    });
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.isr("t", &[1, 2]);
+    let advice = |cluster: &Cluster| {
+        let answer = cluster.json(question(&[2]));
+        assert_eq!(answer["answer"], "unknown");
+        answer["text"].to_string()
+    };
+
+    // A command cannot read the static config of a controller, so it does not ask for that.
+    assert!(advice(&cluster).contains("value: pass --min-isr or --bootstrap-server."));
+
+    let just_started = BrokerFacts {
+        settings: Fact::Missing(Reason::Unanswered),
+        ..Default::default()
+    };
+    cluster
+        .facts
+        .merge_broker_measurements([(3, just_started)].into());
+    let text = advice(&cluster);
+    assert!(text.contains("Broker 3 has not reported its value (no response yet)."));
+    assert!(text.contains("value: pass --min-isr."), "{text}");
+
+    for (is_observer, words) in [
+        (true, "value: pass --min-isr to `kraftd observe`."),
+        (false, "in this controller's server.properties."),
+    ] {
+        cluster.facts.local_node = Some(LocalNode {
+            status: Arc::new(Status {
+                is_observer,
+                ..Default::default()
+            }),
+            last_applied: LastApplied {
+                offset: cluster.end,
+                time: cluster.now,
+            },
+            expiring_certificates: Vec::new(),
+        });
+        assert!(advice(&cluster).contains(words), "{words}");
     }
 }
