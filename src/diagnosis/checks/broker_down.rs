@@ -1,6 +1,7 @@
 //! Reports a broker that is fenced, shutting down or not registered. The advice depends on what
 //! kraftd has observed of the broker's process.
 
+use kraftd_common::Failure;
 use kraftd_common::reason::PortSymptom;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::node::Replica;
@@ -247,16 +248,25 @@ fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeI
     successor.map(|broker| broker.id)
 }
 
-/// Whether `kraftd plan --drain` would move any replica off the broker.
-fn can_drain(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> bool {
-    // A reassignment can move only partitions with a leader.
+/// Whether `kraftd plan --drain` would move any replica off the broker, or why not. `None` if the
+/// broker has no partition with a leader, because a reassignment can move only those.
+fn try_drain(
+    subject: &Subject<'_>,
+    id: i32,
+    lists: &ListsByCondition,
+) -> Option<Result<(), Failure>> {
     let [_, lists_with_leader @ ..] = lists;
     let movable_partitions = Vec::from_iter(
         lists_with_leader
             .iter()
             .flat_map(|listed| subject.partitions(listed)),
     );
-    !movable_partitions.is_empty() && check_drain(subject.image(), id, &movable_partitions).is_ok()
+    (!movable_partitions.is_empty()).then(|| check_drain(subject.image(), id, &movable_partitions))
+}
+
+/// The end of a sentence that says what stands in the way of a drain, and how to remove that.
+fn blocked_drain_text(id: i32, obstacle: &Failure) -> String {
+    format!("`kraftd plan --drain {id}` cannot plan the reassignment yet: {obstacle}")
 }
 
 /// What to do if a broker without replicas is meant to replace this one. Only the operator knows
@@ -266,14 +276,17 @@ fn replacement_advice(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
     let empty_id = registered_ids.find(|other| {
         subject.is_assignable(*other) && !subject.counts.brokers.contains_key(other)
     })?;
+    if subject.is_starting(id) || subject.refutes(Premise::IsDown(id)) {
+        return None;
+    }
 
-    let is_gone = !subject.is_starting(id) && !subject.refutes(Premise::IsDown(id));
-    (is_gone && can_drain(subject, id, lists)).then(|| {
-        format!(
-            "Broker {empty_id} has no replicas: if it replaces broker {id}, `kraftd plan --drain \
-             {id}` plans the reassignment."
-        )
-    })
+    let drain_text = match try_drain(subject, id, lists)? {
+        Ok(()) => format!("`kraftd plan --drain {id}` plans the reassignment."),
+        Err(obstacle) => blocked_drain_text(id, &obstacle),
+    };
+    Some(format!(
+        "Broker {empty_id} has no replicas: if it replaces broker {id}, {drain_text}"
+    ))
 }
 
 /// Adds to the advice what to do if the broker was retired and does not return.
@@ -283,19 +296,26 @@ fn add_retirement_advice(
     lists: &ListsByCondition,
     finding: &mut Finding,
 ) {
-    let [offline_partitions, ..] = lists;
-    let can_drain = can_drain(subject, id, lists);
-
-    if can_drain {
-        let step = "If it was retired, the commands below move its replicas to other brokers.";
-        finding.advice.extend_step(step);
-        finding.remedies.push(Action::Drain(id).into());
-    }
-    if can_drain && offline_partitions.count > 0 {
-        let step = format!("Offline partitions first need a leader: see {DEAD_BROKER_GUIDE}.");
-        finding.advice.extend_step(step);
-    } else if !can_drain {
+    let Some(drain) = try_drain(subject, id, lists) else {
         let step = format!("If it was retired, see {DEAD_BROKER_GUIDE}.");
+        finding.advice.extend_step(step);
+        return;
+    };
+
+    // The guide ends with this finding's advice, so a link to it could not replace the obstacle.
+    let drain_text = match drain {
+        Ok(()) => {
+            finding.remedies.push(Action::Drain(id).into());
+            "the commands below move its replicas to other brokers.".to_owned()
+        }
+        Err(obstacle) => blocked_drain_text(id, &obstacle),
+    };
+    let step = format!("If it was retired, {drain_text}");
+    finding.advice.extend_step(step);
+
+    let [offline_partitions, ..] = lists;
+    if offline_partitions.count > 0 {
+        let step = format!("Offline partitions first need a leader: see {DEAD_BROKER_GUIDE}.");
         finding.advice.extend_step(step);
     }
 }

@@ -1,6 +1,7 @@
 //! Causes, their times, and explanations.
 
 use super::*;
+use crate::plan::{Goal, Plan, Request};
 
 #[test]
 fn dead_broker_is_one_finding_with_all_its_effects() {
@@ -437,6 +438,35 @@ fn drain_is_printed_only_if_it_moves_a_replica() {
     cluster.register(3, '-', 29);
     cluster.change_broker(3, -1, 0);
     expect(&cluster, 2, "move its replicas");
+}
+
+#[test]
+fn shrunk_cluster_is_led_to_fewer_replicas() {
+    let mut cluster = Cluster::new("---");
+    cluster.topic("t", &[&[1, 2, 3]]);
+    cluster.isr("t", &[1, 2]);
+    cluster.unregister(3);
+
+    let advice = cluster.finding("broker-unregistered").advice.to_string();
+    let step = "If it was retired, `kraftd plan --drain 3` cannot plan the reassignment yet: t-0 \
+        cannot move all replicas: too few other brokers are usable; add a broker, or first plan \
+        fewer replicas with --replication-factor.";
+    assert!(advice.ends_with(step), "{advice}");
+
+    // The advised plan drops the lost broker's replica, which ends the finding.
+    let request = Request {
+        goal: Goal::ReplicationFactor(2),
+        includes_topic: &|_| true,
+        ignores_racks: false,
+        min_isr: None,
+        silent_brokers: &[],
+        quorum: &cluster.facts.quorum,
+    };
+    let plan = Plan::new(&cluster.image, request).unwrap();
+    let replicas = plan.reassignments[0].replicas.to_vec();
+    drop(plan);
+    cluster.change("t", |change| change.replicas = Some(replicas));
+    assert!(!cluster.checks().contains(&"broker-unregistered"));
 }
 
 #[test]

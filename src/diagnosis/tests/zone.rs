@@ -63,11 +63,20 @@ fn balance_is_advised_only_while_it_can_move_all_replicas() {
 #[test]
 fn drain_of_a_fenced_broker_is_named_if_an_empty_broker_can_replace_it() {
     let drain = "Broker 4 has no replicas: if it replaces broker 3, `kraftd plan --drain 3`";
-    for (racks, is_named) in [("abcc", true), ("abc", false), ("abca", false)] {
+    let rack_obstacle = "cannot plan the reassignment yet: t-0 cannot move all replicas without \
+        using fewer racks";
+    for (racks, outcome) in [
+        ("abcc", Some("plans the reassignment.")),
+        ("abca", Some(rack_obstacle)),
+        ("abc", None),
+    ] {
         let mut cluster = cluster(racks);
         cluster.lose_broker_3();
         let advice = cluster.finding("broker-down").advice.to_string();
-        assert_eq!(advice.contains(drain), is_named, "{racks}: {advice}");
+        match outcome {
+            Some(words) => assert!(advice.contains(&format!("{drain} {words}")), "{advice}"),
+            None => assert!(!advice.contains("--drain"), "{advice}"),
+        }
         assert_eq!(cluster.commands("broker-down"), [""; 0]);
     }
 }
