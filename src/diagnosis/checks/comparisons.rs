@@ -7,7 +7,8 @@ use kraftd_core::types::format::{age_ms, clock, count, examples};
 use kraftd_core::types::{NodeId, NoteKind, PartitionId};
 
 use super::elections::{
-    LOSS_REPORT_WINDOW_MS, effect_on_applications, recent_elections, with_election_topics,
+    LOSS_REPORT_WINDOW_MS, effect_on_applications, note_empty_topics, recent_elections,
+    seems_empty, with_election_topics,
 };
 use super::table::Check;
 use crate::facts::layout::TRANSACTIONS_TOPIC;
@@ -79,7 +80,10 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
     );
     let newest_election = elections.first()?;
 
-    let affected_partitions = elections.iter().flat_map(|latest| {
+    // The text has room for few names, so the topics that seem empty come last.
+    let mut listed_elections = Vec::from_iter(&elections);
+    listed_elections.sort_by_key(|latest| seems_empty(subject, latest.topic));
+    let affected_partitions = listed_elections.iter().flat_map(|latest| {
         let times = latest.election.time_by_partition.iter();
         let times = times.filter(|(_, time)| age_ms(**time, subject.as_of) < LOSS_REPORT_WINDOW_MS);
         times.map(|(index, _)| (latest.topic, PartitionId(*index)))
@@ -137,10 +141,13 @@ fn ended_comparisons_finding(subject: &Subject<'_>, doubt: Option<Doubt>) -> Opt
         advice += &effect_on_applications(&elections);
     }
 
-    let finding = Finding {
+    let mut finding = Finding {
         partitions,
         ..Finding::new(check, text, advice)
     };
+    if doubt.is_some() {
+        note_empty_topics(subject, &elections, &mut finding);
+    }
     Some(with_election_topics(subject, &elections, finding))
 }
 

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use kraftd_core::image::TopicRef;
-use kraftd_core::types::format::{age_ms, clock, count};
+use kraftd_core::types::format::{age_ms, clock, count, examples};
 use kraftd_core::types::proof::Proof;
 use kraftd_core::types::{PartitionId, Timestamp, Uuid};
 
@@ -72,6 +72,38 @@ pub(super) fn effect_on_applications<T>(elections: &[LatestElection<'_, T>]) -> 
     applications::loss_consequences(elections.iter().map(|latest| latest.topic.name()))
 }
 
+/// Whether no replica of the topic had a message when the controller compared their logs.
+pub(super) fn seems_empty(subject: &Subject<'_>, topic: TopicRef<'_>) -> bool {
+    // A rescue has found messages, but its comparison is not always among the outcomes.
+    let timeline = subject.timeline;
+    timeline.comparison_outcomes.were_all_logs_empty(topic.id())
+        && !timeline.rescues.contains_key(&topic.id())
+}
+
+/// Tells the user which topics of a possible loss may simply never have had a message.
+///
+/// They stay in the finding: a replica that has lost its disk, or messages that were not yet
+/// fsynced, also ends at offset 0, and a replica that has not responded may have had all of them.
+pub(super) fn note_empty_topics<T>(
+    subject: &Subject<'_>,
+    elections: &[LatestElection<'_, T>],
+    finding: &mut Finding,
+) {
+    let topics = elections.iter().map(|latest| latest.topic);
+    let empty_topics = topics.filter(|topic| seems_empty(subject, *topic));
+    let names = Vec::from_iter(empty_topics.map(TopicRef::name));
+    if names.is_empty() {
+        return;
+    }
+
+    finding.advice.add_note(format!(
+        "All replicas that responded were empty in {}: {}. Such a topic has lost nothing if nobody \
+         has written to it, which kraftd cannot tell from a loss of all its messages.",
+        count(names.len(), "topic"),
+        examples(&names, names.len())
+    ));
+}
+
 /// Reports the unclean elections of the last 24 hours.
 pub(super) fn unclean_elections_finding(subject: &Subject<'_>) -> Option<Finding> {
     let elections = recent_elections(subject, &subject.timeline.unclean_elections);
@@ -101,10 +133,11 @@ pub(super) fn unclean_elections_finding(subject: &Subject<'_>) -> Option<Finding
         effect_on_applications(&elections)
     );
 
-    let finding = Finding {
+    let mut finding = Finding {
         ends_with_since,
         ..Finding::new(Check::RecentUncleanElection, text, advice)
     };
+    note_empty_topics(subject, &elections, &mut finding);
     Some(with_election_topics(subject, &elections, finding))
 }
 

@@ -23,12 +23,19 @@ pub(crate) struct ComparisonGroup {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ComparisonOutcomes {
     pub by_doubt: BTreeMap<Option<Doubt>, BTreeMap<Uuid, (Timestamp, ComparisonGroup)>>,
+    /// The highest log end offset that a compared replica of each topic has reported.
+    highest_log_ends: BTreeMap<Uuid, i64>,
 }
 
 impl ComparisonOutcomes {
     pub(crate) fn add(&mut self, comparison: Comparison, time: Timestamp) {
-        let topics = self.by_doubt.entry(comparison.doubt()).or_default();
         let topic_id = comparison.topic_id;
+        for end in comparison.replicas.iter().filter_map(|replica| replica.end) {
+            let highest_end = self.highest_log_ends.entry(topic_id).or_default();
+            *highest_end = end.max(*highest_end);
+        }
+
+        let topics = self.by_doubt.entry(comparison.doubt()).or_default();
         let earlier_times = topics
             .remove(&topic_id)
             .map(|(_, group)| group.time_by_partition);
@@ -60,7 +67,13 @@ impl ComparisonOutcomes {
         groups.map(|(time, _)| *time).max()
     }
 
+    /// Whether replicas of this topic have reported their logs, and each log ended at offset 0.
+    pub(crate) fn were_all_logs_empty(&self, topic_id: Uuid) -> bool {
+        self.highest_log_ends.get(&topic_id) == Some(&0)
+    }
+
     pub(crate) fn forget_topic(&mut self, topic_id: Uuid) {
+        self.highest_log_ends.remove(&topic_id);
         for topics in self.by_doubt.values_mut() {
             topics.remove(&topic_id);
         }

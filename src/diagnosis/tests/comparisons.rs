@@ -96,6 +96,44 @@ fn loss_names_each_partition_and_outlasts_later_elections_for_a_day() {
 }
 
 #[test]
+fn loss_names_topics_that_seem_empty_last_and_as_such() {
+    let mut cluster = Cluster::new("---");
+    for (name, ends) in [
+        ("empty", [Some(0), Some(0), None]),
+        ("full", [Some(0), Some(7), None]),
+        ("unseen", [None; 3]),
+    ] {
+        cluster.topic(name, &[&[1, 2, 3]]);
+        cluster.take_offline(name, &[], 1);
+        let replicas = (1..).zip(ends).map(|(broker, end)| Compared {
+            broker,
+            end,
+            standing: if end.is_some() { Answered } else { Down },
+            veto: None,
+        });
+        let ended = Comparison {
+            topic_id: cluster.image.topic_by_name(name).unwrap().id(),
+            partition: 0,
+            leader: 1,
+            replicas: replicas.collect(),
+        };
+        cluster.add(ended.record(None));
+        cluster.change(name, |change| {
+            change.leader = 1;
+            change.isr = Some(vec![1]);
+            change.leader_recovery_state = 1;
+        });
+    }
+
+    let text = cluster.finding("possible-loss").text;
+    assert!(text.ends_with(": full-0, unseen-0, empty-0."), "{text}");
+    for check in ["possible-loss", "recent-unclean-election"] {
+        let advice = cluster.finding(check).advice.to_string();
+        assert!(advice.contains("were empty in 1 topic: empty."), "{advice}");
+    }
+}
+
+#[test]
 fn transactions_are_at_risk_only_with_a_coordinator_and_an_election() {
     for (has_coordinator, has_election) in [(true, true), (true, false), (false, true)] {
         let mut cluster = cluster();
