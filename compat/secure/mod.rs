@@ -10,6 +10,7 @@ mod node;
 mod outgoing;
 mod quorums;
 mod refused;
+mod refused_commands;
 mod replaced;
 mod restart;
 mod rights;
