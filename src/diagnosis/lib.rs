@@ -178,7 +178,7 @@
 //! |---|---|---|
 //! | which permissions does a client need? | `access/intent.rs` | `permissions` |
 //! | may this principal do it? | `access/mod.rs` | `answer_for_principal` |
-//! | who may do it? | `access/mod.rs` | `list_principals` |
+//! | who may do it? | `access/listing.rs` | `list_principals` |
 //! | does another resource's ACL count too? | `access/mod.rs` | `answer_for_request` |
 //! | what does the answer assume? | `access/mod.rs` | `answer_for_resource` |
 //! | do the brokers or the controllers decide? | `access/deciding_nodes.rs` | `of` |
