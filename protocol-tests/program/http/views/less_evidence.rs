@@ -122,6 +122,7 @@ impl Decoys {
     /// The route to a source that fails in this way. A new source compiles only with its cases.
     fn failing_route(&self, site: &Site, source: NamedSource, way: Way) -> Route {
         use NamedSource::{Brokers, Controllers};
+        const IMPATIENT: &str = "request.timeout.ms=500\ndefault.api.timeout.ms=1000";
         const SASL: &str = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
             sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
             username=a password=b;";
@@ -134,9 +135,12 @@ impl Decoys {
             (Controllers | Brokers, Way::Closed) => route.port = site.closed_port,
             (Controllers | Brokers, Way::Silent) => {
                 route.port = self.silent.local_addr().unwrap().port();
-                route.client_config = "request.timeout.ms=500\ndefault.api.timeout.ms=1000";
+                route.client_config = IMPATIENT;
             }
-            (Controllers, Way::Stale) => route.port = self.stale_controller.node.port,
+            (Controllers, Way::Stale) => {
+                route.port = self.stale_controller.node.port;
+                route.client_config = IMPATIENT;
+            }
             (Brokers, Way::Stale) => route.brokers = |broker| broker.is_stale = true,
             (Controllers | Brokers, Way::Unsupported) => route.port = self.unsupported_port,
         }
@@ -176,6 +180,7 @@ fn working_route(site: &Site, source: NamedSource) -> Route {
 
 /// Runs a command with the sources in `named`. `failing` replaces the route to one of them.
 fn ask(
+    binary: &str,
     site: &Site,
     question: &str,
     named: &[NamedSource],
@@ -183,7 +188,7 @@ fn ask(
 ) -> Ended {
     let dir = tempfile::tempdir().unwrap();
     let question = question.replace("LEADER", &site.leader.to_string());
-    let mut program = command(env::var("KRAFTD").as_deref().unwrap_or(BINARY));
+    let mut program = command(binary);
     program.current_dir(&dir).args(question.split(' '));
 
     for &source in named {
@@ -252,7 +257,7 @@ fn start_cluster(troubles: &[(Trouble, &str)]) -> Site {
             if has(Trouble::SecondProcess) {
                 controller.call(4, &registration(13));
             }
-            (ask(&site, question, NAMINGS[0], None).code == Some(2)).then_some(())
+            (ask(BINARY, &site, question, NAMINGS[0], None).code == Some(2)).then_some(())
         });
         assert!(shows.is_some(), "{trouble:?} gives no no to `{question}`");
     }
@@ -277,7 +282,9 @@ fn yeses<'a>(questions: &[&'a str], ask: impl Fn(&str) -> Ended + Sync) -> Vec<(
 fn breaches(site: &Site, decoys: &Decoys, named: &[NamedSource]) -> Vec<String> {
     use Way::{Closed, Denied, Rejected, Silent, Stale, Unsupported};
 
-    let full_yeses = yeses(&QUESTIONS, |question| ask(site, question, named, None));
+    let binary = env::var("KRAFTD").unwrap_or_else(|_| BINARY.to_owned());
+    let ask_all_sources = |question: &str| ask(&binary, site, question, named, None);
+    let full_yeses = yeses(&QUESTIONS, ask_all_sources);
     let mut questions = QUESTIONS.to_vec();
     questions.retain(|question| full_yeses.iter().all(|(other, _)| other != question));
 
@@ -287,12 +294,14 @@ fn breaches(site: &Site, decoys: &Decoys, named: &[NamedSource]) -> Vec<String> 
             let route = decoys.failing_route(site, source, way);
             site.running.answer_as_after(route.brokers);
             let failing = Some((source, &route));
-            let new_yeses = yeses(&questions, |question| ask(site, question, named, failing));
+            let new_yeses = yeses(&questions, |question| {
+                ask(&binary, site, question, named, failing)
+            });
             site.running.answer_as_after(|_| ());
 
             // The cluster lives on, so a yes counts only if all sources still give none.
             for (question, answer) in new_yeses {
-                if !is_yes(&ask(site, question, named, None)) {
+                if !is_yes(&ask_all_sources(question)) {
                     let first_line = answer.out.lines().next().unwrap_or_default();
                     breaches.push(format!(
                         "`{question}` with {named:?}, {source:?} {way:?}: {first_line}"
@@ -308,7 +317,6 @@ fn breaches(site: &Site, decoys: &Decoys, named: &[NamedSource]) -> Vec<String> 
 fn less_evidence_never_gives_a_better_answer() {
     let first_seed: u64 = include_str!("../../../../.ci/seed").trim().parse().unwrap();
     let seed_count = env::var("SEEDS").map_or(1, |count| count.parse().unwrap());
-    let decoys = Decoys::start();
 
     let mut report = Vec::new();
     for seed in (first_seed..).take(seed_count) {
@@ -319,6 +327,7 @@ fn less_evidence_never_gives_a_better_answer() {
         troubles.truncate(1 + random.below(4) as usize);
 
         let site = start_cluster(&troubles);
+        let decoys = Decoys::start();
         let names = Vec::from_iter(troubles.iter().map(|(trouble, _)| trouble));
         println!("seed {seed}: {names:?}");
         for named in NAMINGS {
