@@ -313,6 +313,7 @@ fn outcome(task: &Task) -> Outcome {
         ..QueriedOffsets::default()
     };
     match task {
+        Task::ListTopics(_) => Outcome::Topics(Ok(Vec::new())),
         Task::DescribeLogDirs { .. } => Outcome::Disks(Ok(Vec::new())),
         Task::DescribeConfigs(_) => Outcome::Configs(Ok(Description::default())),
         Task::Connect => Outcome::Connected(Err(Reason::Other(String::new()))),

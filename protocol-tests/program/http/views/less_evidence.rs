@@ -253,11 +253,14 @@ fn start_cluster(troubles: &[(Trouble, &str)]) -> Site {
     }
 
     for (trouble, question) in troubles {
+        // A broker without an authorizer ignores the ACLs, so a denial is then only "unknown".
+        let is_doubtful = *question == ACCESS && has(Trouble::MissingAuthorizer);
+        let code = if is_doubtful { 3 } else { 2 };
         let shows = poll(WAIT_MAX, || {
             if has(Trouble::SecondProcess) {
                 controller.call(4, &registration(13));
             }
-            (ask(BINARY, &site, question, NAMINGS[0], None).code == Some(2)).then_some(())
+            (ask(BINARY, &site, question, NAMINGS[0], None).code == Some(code)).then_some(())
         });
         assert!(shows.is_some(), "{trouble:?} gives no no to `{question}`");
     }

@@ -56,8 +56,9 @@ pub(super) async fn probe(endpoint: &Endpoint) -> anyhow::Result<()> {
 pub async fn answering_brokers(brokers: &[&Broker]) -> BTreeSet<NodeId> {
     let mut probes = JoinSet::new();
     for broker in brokers {
-        for endpoint in broker.endpoints.iter().cloned() {
+        for endpoint in &broker.endpoints {
             let id = broker.id;
+            let endpoint = endpoint.clone();
             probes.spawn(async move { probe(&endpoint).await.is_ok().then_some(id) });
         }
     }
