@@ -14,6 +14,7 @@ mod credentials;
 mod feed;
 mod inbox;
 mod leaderless;
+mod listed_addresses;
 mod log_file;
 mod logins;
 mod message;

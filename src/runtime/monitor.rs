@@ -14,8 +14,7 @@ use tokio::sync::watch;
 use super::core::Core;
 use super::prober::Prober;
 use super::security::Secured;
-use super::{progress, stderr, systemd, voters};
-use crate::observer::clients::quorum::address_tests;
+use super::{listed_addresses, progress, stderr, systemd, voters};
 use crate::observer::http::{self, TOKEN_FILE, Token};
 use crate::observer::source::live::Live;
 
@@ -123,7 +122,7 @@ impl Monitor {
         let mut stop = running.subscribe();
         let voter_queries =
             voters::keep_asking(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
-        let address_tests = address_tests::keep_testing(Arc::clone(&live));
+        let address_tests = listed_addresses::keep_testing(Arc::clone(&live));
         let prober = Prober::new(config, live, peers, probed);
         tokio::spawn(async move {
             tokio::select! {

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::cli::remote::Remote;
 use crate::cli::{network, report};
-use crate::observer::clients::quorum::address_tests;
+use crate::observer::clients::quorum::listed_addresses;
 use crate::observer::clients::replica_logs::Listener;
 use crate::observer::source::observation::Observation;
 use crate::runtime::{Client, Measurement};
@@ -175,7 +175,7 @@ pub(super) fn watch(
 pub(super) fn test_controller_lists(seen: &mut Observation) -> Result<(), Failure> {
     let plan = seen.cluster.address_test_plan(seen.image());
     if !plan.addresses.is_empty() {
-        seen.cluster.address_tests = network::block_on(address_tests::run(&plan))?;
+        seen.cluster.address_tests = network::block_on(listed_addresses::run(&plan))?;
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::report::Refusal;
 
 use super::broker::{BrokerFacts, Brokers, Replication};
-use super::controller_lists::AddressTests;
+use super::destination::AddressTests;
 use super::fact::Fact;
 use super::members::Quorum;
 use super::node::LocalNode;

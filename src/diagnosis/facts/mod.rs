@@ -9,6 +9,7 @@ pub(super) mod cluster;
 pub(super) mod condition;
 pub mod controller_lists;
 pub(super) mod counts;
+pub mod destination;
 pub mod digest;
 pub(super) mod directories;
 pub(super) mod endings;

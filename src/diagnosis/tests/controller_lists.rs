@@ -7,7 +7,7 @@ use kraftd_core::types::HostPort;
 
 use super::*;
 use crate::facts::broker::BrokerFacts;
-use crate::facts::controller_lists::Destination;
+use crate::facts::destination::Destination;
 use crate::facts::report;
 use crate::facts::settings::{self, BOOTSTRAP_SERVERS_KEY, QUORUM_VOTERS_KEY};
 use crate::facts::source::SourceKind;

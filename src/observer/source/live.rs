@@ -19,7 +19,7 @@ use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, ReplicaKey, Time
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::broker::why_no_broker_serves;
-use kraftd_diagnosis::facts::controller_lists::AddressTests;
+use kraftd_diagnosis::facts::destination::AddressTests;
 use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, controller_answers};
 use kraftd_diagnosis::facts::source::NamedSource;
 use kraftd_diagnosis::facts::source::Source;

@@ -10,26 +10,22 @@ use std::time::Duration;
 
 use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::types::{HostPort, NodeId, PortState, majority};
-use kraftd_diagnosis::facts::controller_lists::{AddressTestPlan, AddressTests, Destination};
+use kraftd_diagnosis::facts::controller_lists::AddressTestPlan;
+use kraftd_diagnosis::facts::destination::{AddressTests, Destination};
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_shell::client::brokers::{port_state, port_states};
 use kraftd_shell::client::{Outgoing, PeerSettings};
 use tokio::net::lookup_host;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::view;
-use crate::observer::source::live::Live;
 
 /// The most addresses to test, which is several times the size of any quorum. The others count as
 /// untestable.
 const ADDRESSES_MAX: usize = 32;
 /// The time limit of a name lookup, and of a query. It is short because a command waits for it.
 const STEP_LIMIT: Duration = Duration::from_secs(1);
-/// How often a running node looks for changes of the lists and the voters.
-const TICK: Duration = Duration::from_secs(1);
-/// How often a running node repeats the same tests.
-const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The voters at each IP address and port.
 type VoterSockets = BTreeMap<SocketAddr, BTreeSet<NodeId>>;
@@ -68,22 +64,6 @@ pub(crate) async fn run(plan: &AddressTestPlan) -> AddressTests {
         results.extend(result.ok());
     }
     results
-}
-
-/// Keeps the results of a running node current, until its task is dropped.
-pub(crate) async fn keep_testing(live: Arc<Live>) {
-    let mut last_plan = AddressTestPlan::default();
-    let mut tested_at = Instant::now();
-    loop {
-        let facts = live.facts(&live.status());
-        let plan = facts.address_test_plan(&live.published().image);
-        if plan != last_plan || tested_at.elapsed() >= REPEAT_INTERVAL {
-            live.set_address_tests(run(&plan).await);
-            last_plan = plan;
-            tested_at = Instant::now();
-        }
-        sleep(TICK).await;
-    }
 }
 
 fn voter_addresses(plan: &AddressTestPlan) -> BTreeSet<(NodeId, HostPort)> {
