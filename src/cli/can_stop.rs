@@ -169,7 +169,7 @@ fn watch_brokers(
         new_stalls: answer.reply == Reply::Yes,
         log_ends: answer.waits_for_nodes() && lacks(BrokerFacts::is_replication_measured),
         disks: answer.reply == Reply::Yes && lacks(|broker| broker.disks.value().is_some()),
-        fenced_brokers: !answer.possible_servers.is_empty(),
+        fenced_brokers: answer.involves_fenced_broker(seen.image()),
         ..Extent::default()
     };
     collector.watch(seen, &extent)
@@ -305,6 +305,15 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
         String::from_iter(waves.iter().map(|wave| list(wave).replace(' ', "") + "\n"))
     };
 
+    let is_listed = |id: &i32| waves.iter().any(|wave| wave.contains(id));
+    let brokers = seen.image().brokers().keys().map(|id| id.0);
+    let omitted = Vec::from_iter(brokers.filter(|id| !is_listed(id)));
+    if !omitted.is_empty() {
+        let ids = list(omitted);
+        report::note(&format!(
+            "fenced brokers are left out: {ids}; see `kraftd status`"
+        ));
+    }
     report::note(
         "each line lists nodes that can restart together; before each wave, run `kraftd can-stop \
          --wait --node IDS`",

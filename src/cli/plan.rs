@@ -101,9 +101,7 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
 fn why_incomplete(args: &PlanArgs, seen: &Observation) -> Option<String> {
     // Only the controllers show cordoned directories, and only the brokers show full disks.
     if let Some(failure) = seen.cluster.source.failed_sources.values().next() {
-        return Some(format!(
-            "The plan may use brokers that cannot take its replicas. {failure}."
-        ));
+        return Some(format!("The plan may be incomplete or unsafe. {failure}."));
     }
 
     let view = seen.cluster.source.broker_view()?;

@@ -29,4 +29,3 @@ pub(super) async fn keep_testing(live: Arc<Live>) {
         sleep(TICK).await;
     }
 }
-

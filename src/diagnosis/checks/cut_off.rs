@@ -81,7 +81,7 @@ impl ClusterFacts {
 }
 
 /// How to end the rejection of a broker at this stage, and whether that needs a restart.
-pub(super) const fn advice_for_rejection(stage: Stage) -> &'static str {
+const fn advice_for_rejection(stage: Stage) -> &'static str {
     match stage {
         Stage::Connection => {
             "If the controllers' truststore or listener has changed, undo that: the broker then \
@@ -168,6 +168,30 @@ fn leader_address(subject: &Subject<'_>) -> Option<String> {
     Some(Replica::address(&endpoint.host, endpoint.port))
 }
 
+/// Adds to the text of a finding about broker `id` that a controller seems to reject it. Returns the
+/// advice for that case, or `None` if there is no such sign.
+pub(super) fn name_rejection(
+    subject: &Subject<'_>,
+    id: i32,
+    finding: &mut Finding,
+) -> Option<&'static str> {
+    // A broker that fetches is accepted, and so is one whose registration is refused.
+    if is_fetching(subject, id) || subject.quorum().refused_nodes.contains(&NodeId(id)) {
+        return None;
+    }
+
+    let broker = subject.image().broker(NodeId(id))?;
+    let refusal = subject.facts.possible_rejection_of(broker)?;
+    finding.text += &format!(
+        " Controller {} keeps rejecting a client at {}, which may be broker {id}: {}.",
+        refusal.controller,
+        refusal.attempt.address,
+        refusal.attempt.reason.trim_end_matches('.')
+    );
+    finding.ends_with_since = false;
+    Some(advice_for_rejection(refusal.attempt.stage))
+}
+
 /// Reports broker `id` if it is running, but fenced because it cannot reach the active controller.
 pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
     let property = subject
@@ -181,46 +205,31 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         .timeline
         .last_state_event(id)
         .map(|(time, _)| Since::exactly(time));
-    let mut text = format!(
+    let text = format!(
         "Broker {id} is running, but cannot reach the active controller, and is fenced{}.",
         Since::to_message_suffix(since, subject.now)
     );
 
-    // A broker that fetches is accepted, and so is one whose registration is refused.
-    let is_accepted =
-        is_fetching(subject, id) || subject.quorum().refused_nodes.contains(&NodeId(id));
-    let broker = subject.image().broker(NodeId(id))?;
-    let rejection = if is_accepted {
-        None
-    } else {
-        subject.facts.possible_rejection_of(broker)
-    };
-    let step = match rejection {
-        Some(refusal) => {
-            text += &format!(
-                " Controller {} keeps rejecting a client at {}, probably this broker: {}.",
-                refusal.controller,
-                refusal.attempt.address,
-                refusal.attempt.reason.trim_end_matches('.')
-            );
-            advice_for_rejection(refusal.attempt.stage).to_owned()
-        }
-        None => advice_for_cut_off_broker(subject, id, property),
-    };
-
+    let step = advice_for_cut_off_broker(subject, id, property);
     let mut finding = Finding {
         since,
-        ends_with_since: rejection.is_none(),
+        ends_with_since: true,
         brokers: vec![id],
         remedies: vec![Action::Inspect(id).into()],
         ..Finding::new(Check::BrokerCutOff, text, step)
     };
+
+    if let Some(step) = name_rejection(subject, id, &mut finding) {
+        finding.advice.replace_step(step);
+    }
     if let Some(role) = subject.facts.describe_service(id) {
         finding.advice.add_evidence(format!(
             "It may still serve clients: its own Metadata response names it {role}."
         ));
-        let warning = "A stop ends that service, so restart it only if the fix needs that.";
-        finding.advice.add_warning(warning);
+        finding.advice.add_warning(
+            "A stop ends that service, so restart it only if the fix needs that. Elect no other \
+             leader while it runs.",
+        );
     }
     Some(finding)
 }

@@ -65,8 +65,14 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
         findings.push(finding);
     }
 
-    findings.extend(silent_broker_findings(subject));
-    findings.extend(unconfirmed_brokers_finding(subject));
+    // A rejected broker falls silent a whole session before it is fenced.
+    let silent_findings = silent_broker_findings(subject).into_iter();
+    for mut finding in silent_findings.chain(unconfirmed_brokers_finding(subject)) {
+        if let Some(step) = cut_off::name_rejection(subject, finding.brokers[0], &mut finding) {
+            finding.advice.precede_step(step);
+        }
+        findings.push(finding);
+    }
     findings
 }
 
@@ -144,9 +150,12 @@ fn add_election_advice(
         let mut replicas = partition.replicas().iter();
         replicas.any(|id| subject.image().may_lead(partition, *id))
     };
-    let can_elect = other_partitions
-        .iter()
-        .any(|partition| has_running_replica(partition.state));
+    // An election would erase what a cut-off leader still acknowledges.
+    let still_serves = |id: &i32| subject.facts.describe_service(*id).is_some();
+    let can_elect = !finding.brokers.iter().any(still_serves)
+        && other_partitions
+            .iter()
+            .any(|partition| has_running_replica(partition.state));
 
     // One `kraftd elect` command covers all partitions, so only the first finding suggests it. If
     // the user asked about one topic, the command is printed with each partition instead.

@@ -26,4 +26,3 @@ pub enum Destination {
     /// The address has not been tested yet.
     Pending,
 }
-

@@ -42,9 +42,10 @@ impl NamedSource {
     pub const fn advice(self) -> &'static str {
         match self {
             Self::Controllers => {
-                "The brokers cannot show the problems of the controllers. Restore that access. If \
-                 you have broker access only, remove --bootstrap-controller from the command or \
-                 its profile."
+                "The brokers cannot show the problems of the controllers. Restore that access, or \
+                 leave out --bootstrap-controller if you have broker access only. A profile keeps \
+                 its own copy of the addresses and the client config: save it again with `kraftd \
+                 profile save`."
             }
             Self::Brokers => {
                 "The brokers' static configs are unknown, and a sick broker may go unnoticed. \

@@ -166,9 +166,14 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
         }
     }
     if !unchecked_brokers.is_empty() {
+        let hint = if facts.has_queried_brokers {
+            ""
+        } else {
+            " Try --bootstrap-server."
+        };
         lines.push(format!(
             "Not checked: whether the list of controllers of {} leads to a voter that stays. \
-             kraftd cannot read or test that list from here.",
+             kraftd cannot read or test that list from here.{hint}",
             noun_with_names("broker", unchecked_brokers)
         ));
     }

@@ -12,7 +12,8 @@ use super::question::Evidence;
 use super::text::Objection;
 
 const RECONNECT_ADVICE: &str = "First let it reach the controllers again: `kraftd status` says \
-    how. Only if that fix needs a restart, stop it regardless, and expect an outage.";
+    how. Only if that fix needs a restart, stop it regardless, and expect an outage. Its \
+    controlled shutdown waits for a controller, so the stop may need SIGKILL.";
 const ASK_ADVICE: &str = "Run `kraftd can-stop` with --bootstrap-server, and with a principal that \
     has DESCRIBE on all topics. `kraftd status` may say why it is fenced.";
 

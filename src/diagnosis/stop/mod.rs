@@ -53,7 +53,7 @@ use std::collections::BTreeSet;
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
-use kraftd_core::image::BrokerPhase;
+use kraftd_core::image::{BrokerPhase, Image};
 use kraftd_core::types::format::list;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind, Offset, quote};
@@ -395,6 +395,14 @@ impl Answer {
     /// Whether the answer depends on brokers that must return or catch up.
     pub fn waits_for_nodes(&self) -> bool {
         !self.forecast.awaited_brokers.is_empty()
+    }
+
+    /// Whether the answer or its advice depends on what a fenced broker is doing.
+    pub fn involves_fenced_broker(&self, image: &Image) -> bool {
+        let mut awaited_brokers = self.forecast.awaited_brokers.iter();
+        let is_fenced =
+            |id: &i32| BrokerPhase::of(image.broker(NodeId(*id))) == BrokerPhase::Fenced;
+        !self.possible_servers.is_empty() || awaited_brokers.any(is_fenced)
     }
 
     /// The answer as the JSON of the command and of the HTTP API.

@@ -23,7 +23,7 @@ fn outdated_address_finding(answer: &Answer) -> Finding {
     let address = &answer.address;
     let text = format!("No controller listens at {address}, and no voter has that address.");
     let advice = "If that controller was removed, take its address out of --bootstrap-controller, \
-                  or out of the saved connection profile.";
+                  or out of the saved connection profile. If it has moved, put in its new one.";
     Finding::new(Check::GhostRegistration, text, advice)
 }
 
