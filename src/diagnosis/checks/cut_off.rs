@@ -168,8 +168,8 @@ fn leader_address(subject: &Subject<'_>) -> Option<String> {
     Some(Replica::address(&endpoint.host, endpoint.port))
 }
 
-/// Adds to the text of a finding about broker `id` that a controller seems to reject it. Returns the
-/// advice for that case, or `None` if there is no such sign.
+/// Adds to the text of a finding about broker `id` that a controller seems to reject it. Returns
+/// the advice for that case, or `None` if there is no such sign.
 pub(super) fn name_rejection(
     subject: &Subject<'_>,
     id: i32,
