@@ -178,6 +178,12 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
         return Err(format!("The suite of {test} has no row in suites.rs.").into());
     }
 
+    // This scene allows no election, and followers replace a leader that is silent for 500 ms. One
+    // step of an unoptimised leader takes that long if it has to share its core with other scenes.
+    let (solitary_tests, shared_tests): (Vec<&str>, Vec<&str>) = shared_tests
+        .into_iter()
+        .partition(|test| test.contains("whole_return"));
+
     let mut batches = Vec::new();
     let mut needs = BTreeSet::new();
     if !shared_tests.is_empty() {
@@ -188,6 +194,9 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
             needs.extend(["glibc", "namespaces"]);
         }
         batches.push(shared_batch(program, &shared_tests, mounts));
+    }
+    if !solitary_tests.is_empty() {
+        batches.push(shared_batch(program, &solitary_tests, false));
     }
     for suite in &SUITES {
         let mut tests = own_tests.clone();
@@ -200,8 +209,8 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
     check_prerequisites(needs)?;
 
     // These scenes get their large cluster, and its mock brokers, from other programs.
-    let needs_examples = |test: &&str| suite_of(test) == "memory" || test.contains("whole_return");
-    if shared_tests.iter().any(needs_examples) {
+    let measures_memory = shared_tests.iter().any(|test| suite_of(test) == "memory");
+    if measures_memory || !solitary_tests.is_empty() {
         let mut build = command("cargo build --example generate --example crowd");
         output(&mut build, &[0])?;
     }
