@@ -20,6 +20,8 @@ const SAMPLE_PARTITIONS: usize = 1_000;
 #[derive(Default)]
 pub(super) struct ServiceGauge {
     service: Fact<Service>,
+    /// Whether the broker has responded to the last query.
+    has_responded: bool,
     next_query_at: Instant,
 }
 
@@ -72,11 +74,17 @@ impl Gauge for ServiceGauge {
     }
 
     fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
-        let topics = offline_topics(context);
         self.next_query_at = context.now.plus_ms(context.query_interval_ms);
+
+        // After a power cut, hundreds of brokers are fenced, and none responds. Only a broker that
+        // does is worth a search of the offline partitions.
+        if !self.has_responded {
+            return Some(Task::ListTopics(Vec::new()));
+        }
 
         // A partition with a leader has clients and followers elsewhere, whatever this broker
         // believes.
+        let topics = offline_topics(context);
         if topics.is_empty() {
             self.service = Fact::Missing(Reason::Other("no partition is offline".to_owned()));
             return None;
@@ -84,9 +92,16 @@ impl Gauge for ServiceGauge {
         Some(Task::ListTopics(topics))
     }
 
-    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
-        if let Outcome::Topics(result) = outcome {
-            self.service = result.map_or_else(Fact::Missing, |topics| service_in(topics, context));
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+        let (Task::ListTopics(names), Outcome::Topics(result)) = (task, outcome) else {
+            return;
+        };
+
+        self.has_responded = result.is_ok();
+        match result {
+            Ok(_) if names.is_empty() => self.next_query_at = context.now,
+            Ok(topics) => self.service = service_in(topics, context),
+            Err(reason) => self.service = Fact::Missing(reason),
         }
     }
 
