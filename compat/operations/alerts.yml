@@ -141,6 +141,16 @@ tests:
         exp_samples:
           - {labels: '{alertname="KraftCertificateExpires",severity="warning"}', value: 2}
 
+  - name: outdated credentials have their own alert
+    interval: 30s
+    input_series:
+      - {series: 'kraftd_findings{job="kafka",check="credentials-outdated",severity="degraded"}', values: '1x10'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KraftCredentialsOutdated",severity="warning"}', value: 1}
+
   - name: a rescue is no unclean election
     interval: 30s
     input_series:

@@ -14,4 +14,5 @@ mod refused_commands;
 mod replaced;
 mod restart;
 mod rights;
+mod rotation;
 mod sessions;

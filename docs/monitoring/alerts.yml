@@ -289,9 +289,18 @@ groups:
           summary: 'The static configs of the nodes of {{ $labels.job }} conflict: {{ $labels.check }}'
           description: Run `kraftd status`, which lists the nodes and the properties to change.
 
+      - alert: KraftCredentialsOutdated
+        expr: max by (job) (kraftd_findings{check="credentials-outdated"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guide/alerts.md#kraftcredentialsoutdated
+          summary: 'Nodes of {{ $labels.job }} are connected with credentials that may no longer pass'
+          description: The next failover can cut them off. `kraftd status` lists the nodes and the fix.
+
       - alert: KraftOutage
         # The listed checks have alerts of their own.
-        expr: max by (job, check) (kraftd_findings{severity="critical", check!~"broker-down|broker-sick|broker-slow|broker-cut-off|disk-filling|producer-flood|authorizer-missing|shared-id|replica-stuck|replica-lagging|followers-lagging|no-candidate|comparing-replicas|reassignment-blocks-writes|stale|incomplete|partial-view|not-ready|certificate|no-leader|commits-stalled|lag|unreachable"}) > 0
+        expr: max by (job, check) (kraftd_findings{severity="critical", check!~"broker-down|broker-sick|broker-slow|broker-cut-off|disk-filling|producer-flood|authorizer-missing|shared-id|replica-stuck|replica-lagging|followers-lagging|no-candidate|comparing-replicas|reassignment-blocks-writes|stale|incomplete|partial-view|not-ready|certificate|credentials-outdated|no-leader|commits-stalled|lag|unreachable"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -18,8 +18,8 @@ use kraftd_shell::config::client::{
 use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig, Scope, keys};
 use kraftd_shell::net::{Tls, oauth, wall_clock};
 
-use super::peers;
 use super::security::{self, Secured};
+use super::{client_reload, peers};
 
 /// The default of [`API_TIMEOUT`] in Kafka's tools.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,6 +38,10 @@ pub struct Client {
     /// The config of an observer's replica of the log.
     pub(super) config: Config,
     pub(super) secured: Secured,
+    /// The TLS and SASL configs from which [`Self::secured`] was loaded.
+    pub(super) security_configs: Arc<Scope>,
+    /// The client config, if a running node reloads it.
+    pub(super) reloaded_file: Option<String>,
     /// The log directories of the node whose `server.properties` serves as the client config.
     pub(super) foreign_dirs: Vec<PathBuf>,
 }
@@ -86,6 +90,8 @@ impl Client {
             api_timeout: config.api_timeout,
             config: config.replica,
             secured,
+            security_configs: Arc::new(config.security),
+            reloaded_file: None,
             foreign_dirs: config.foreign_dirs,
         })
     }
@@ -96,6 +102,27 @@ impl Client {
     /// # Errors
     /// The reason why no token could be obtained.
     pub async fn start(&self) -> Result<(), Failure> {
+        self.await_token().await?;
+        self.started
+            .call_once(|| self.secured.keep_current(&self.config).detach_all());
+        Ok(())
+    }
+
+    /// Keeps this client's credentials current until the process ends, and returns the settings
+    /// that have them. Must be called inside a tokio runtime.
+    pub(super) fn into_running(mut self, on_reload: impl Fn() + Send + 'static) -> PeerSettings {
+        let settings = self.settings.clone();
+        match self.reloaded_file.take() {
+            Some(file) => drop(tokio::spawn(client_reload::follow(file, self, on_reload))),
+            None => self
+                .started
+                .call_once(|| self.secured.keep_current(&self.config).detach_all()),
+        }
+        settings
+    }
+
+    /// Waits for an OAUTHBEARER token, if the credentials need one and have none that is current.
+    pub(super) async fn await_token(&self) -> Result<(), Failure> {
         let tokens = self.secured.security.tokens();
         let is_past = |time: Option<Timestamp>| time.is_none_or(|time| time <= wall_clock());
         if let Some(tokens) = tokens.filter(|tokens| is_past(tokens.refresh_at())) {
@@ -117,9 +144,6 @@ impl Client {
                 return Err(FailureKind::Invalid.with(message));
             }
         }
-
-        self.started
-            .call_once(|| self.secured.keep_current(&self.config));
         Ok(())
     }
 

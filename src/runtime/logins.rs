@@ -79,6 +79,7 @@ pub(super) fn broker_client(file: &str) -> (Option<Client>, Vec<Finding>) {
 
     match ClientConfig::for_brokers(Path::new(file)).and_then(Client::load) {
         Ok(mut client) => {
+            client.reloaded_file = Some(file.to_owned());
             if !client.has_timeout {
                 client.settings.request_timeout = BROKER_TIMEOUT;
             }
@@ -133,7 +134,7 @@ mod tests {
         assert_eq!(warnings, []);
         assert!(!format!("{logins:?}").contains("hunter2"));
         assert!(logins.own.security.outgoing.login.is_none());
-        assert!(logins.brokers.unwrap().settings.outgoing.login.is_some());
+        assert!(logins.brokers.unwrap().settings.protocol().has_sasl());
     }
 
     #[test]

@@ -7,9 +7,11 @@
 //! disk, then the listeners.
 
 mod client;
+mod client_reload;
 pub(crate) mod clock;
 mod core;
 mod core_client;
+mod credential_review;
 mod credentials;
 mod feed;
 mod inbox;
@@ -57,7 +59,7 @@ use kraftd_shell::config::Config;
 pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
 use kraftd_shell::config::moved::AUTHORIZER;
 pub use kraftd_shell::server::LogLevels;
-use kraftd_shell::server::{self, Listening, OpenFiles};
+use kraftd_shell::server::{self, CredentialReview, Listening, OpenFiles};
 use kraftd_shell::storage::directory::{DirectoryOptions, OpenedDirectories, PARTITION_DIR};
 use kraftd_shell::storage::{RESTORE_ADVICE, RepairOptions};
 pub use progress::PROGRESS_PERIOD;
@@ -213,8 +215,10 @@ impl Start<'_> {
         let live = Arc::new(Live::new(Arc::clone(&published), dir.join(PARTITION_DIR)));
         let peer_settings = peers::settings(config, &ports, secured.security.clone());
         let brokers = self.logins.brokers.map(|client| {
-            client.secured.keep_current(&client.config);
-            client.settings
+            let core = sender.clone();
+            client.into_running(move || {
+                core.send(Event::BrokerCredentialsChanged);
+            })
         });
         meter::Duty::of_controller(&settings, brokers.clone(), secured.http.is_some()).spawn(&live);
 
@@ -224,7 +228,7 @@ impl Start<'_> {
         let client = CoreClient::new(requests_max, published, &core);
 
         // The reload of certificates reads the dynamic configs, which the core has now published.
-        secured.keep_current(config);
+        secured.keep_current(config).detach_all();
 
         let report = progress::log;
         let monitored = monitor.attach(config, &core, settings.clone(), peer_settings, report)?;
@@ -243,6 +247,7 @@ async fn serve(start: Start<'_>, shell: Shell, levels: LogLevels) -> anyhow::Res
     let Signals { mut stop, snapshot } = shell.signals;
     let config = start.config;
     let monitor = Monitor::start(&start.logins.own, start.logins.token_dir(config))?;
+    let security = start.logins.own.security.clone();
 
     let loaded = tokio::select! {
         biased;
@@ -256,11 +261,16 @@ async fn serve(start: Start<'_>, shell: Shell, levels: LogLevels) -> anyhow::Res
     };
 
     let core = loaded.core;
+    let live = Arc::downgrade(&core.live);
     let sender = core.sender.clone();
     tokio::spawn(forward_snapshot_signals(snapshot, sender.clone()));
     let mut ended = shell.thread.run(move || core.run(&loaded.messages));
     let client = Arc::new(loaded.client);
     let mut server = loaded.listening.serve(client, loaded.settings, levels);
+    if security.is_secured() {
+        let review = CredentialReview::new(config.node_id, security, server.authentications());
+        tokio::spawn(credential_review::keep_reviewing(live, review));
+    }
     tracing::info!("kraftd started");
 
     let mut responses_timeout = RESPONSES_TIMEOUT;

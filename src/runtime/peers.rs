@@ -27,7 +27,7 @@ pub(super) fn settings(
         entrances: Vec::new(),
         request_timeout: Duration::from_millis(u64::from(config.quorum.request_timeout_ms)),
         idle_max: config.sockets.idle_ms_max.map(Duration::from_millis),
-        outgoing: security.outgoing,
+        outgoing: security.outgoing.into(),
     }
 }
 

@@ -54,8 +54,9 @@ fn trier(policy: SafeguardPolicy<'_>, login: &PeerSettings, cluster_id: &str) ->
     }
 }
 
-fn user(login: &PeerSettings) -> Option<&str> {
-    login.outgoing.login.as_ref()?.user()
+fn user(login: &PeerSettings) -> Option<String> {
+    let outgoing = login.outgoing.current();
+    outgoing.login.as_ref()?.user().map(str::to_owned)
 }
 
 /// Returns the future that tries the access to one broker. It keeps no image, because it can take
@@ -90,7 +91,8 @@ fn full_sample(
 ) -> Sample {
     let none = BTreeSet::new();
     let passed = earlier.map_or(&none, |last| &last.passed);
-    full_trial_sample(image, offset, broker, user(&trier.client.settings), passed)
+    let user = user(&trier.client.settings);
+    full_trial_sample(image, offset, broker, user.as_deref(), passed)
 }
 
 /// Stores `trial` as the broker's result, and merges the earlier result into it: the credentials
@@ -125,7 +127,8 @@ pub async fn try_file(
     let policy = SafeguardPolicy::resolve(image, &settings);
     let mut trials = BTreeMap::new();
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
-    let doubts = &AccessDoubts::of(image, user(&login));
+    let user = user(&login);
+    let doubts = &AccessDoubts::of(image, user.as_deref());
     let mut left_before = usize::MAX;
     let trier = trier(policy, &login, cluster_id);
 
@@ -151,7 +154,7 @@ pub async fn try_file(
     let without_ids = &brokers_without_directory_ids(|| image.clone());
     Ok(ProtectionEvidence {
         policy,
-        user: user(&login),
+        user: user.as_deref(),
         authorizer: settings.authorizer.as_ref(),
         trials: &trials,
         doubts,
@@ -234,7 +237,7 @@ impl Trials {
                     image,
                     offset,
                     broker,
-                    user(&trier.client.settings),
+                    user(&trier.client.settings).as_deref(),
                     &mut taken,
                 )
             } else {
@@ -386,6 +389,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
     let mut trials = Trials::default();
     let mut rights = None;
     let mut switches = None;
+    let mut credentials = login.outgoing.watch();
     let mut directories = CachedSearch::default();
     let mut is_outdated = false;
     let mut exempt = CachedSearch::default();
@@ -410,8 +414,10 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         let policy = SafeguardPolicy::resolve(image, settings);
         let trier = trier(policy, login, &settings.cluster_id);
         let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];
-        // Results that were found with other configs do not count.
-        if switches.replace(wanted) != Some(wanted) {
+        let user = user(login);
+        // Results that were found with other configs or credentials do not count.
+        let is_reloaded = credentials.take_change();
+        if switches.replace(wanted) != Some(wanted) || is_reloaded {
             trials = Trials::default();
         }
 
@@ -419,7 +425,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         let has_other_rights = before.is_some_and(|have_changed| have_changed(image));
         let has_other_doubts = trials
             .doubts
-            .update(image, user(login), &mut trials.results);
+            .update(image, user.as_deref(), &mut trials.results);
         is_outdated |= has_other_doubts || has_other_rights;
         if is_outdated {
             trials.shorten_pauses();
@@ -431,7 +437,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         trials.schedule_short_trials(image);
         let evidence = ProtectionEvidence {
             policy,
-            user: user(login),
+            user: user.as_deref(),
             authorizer: settings.authorizer.as_ref(),
             trials: &trials.results,
             doubts: &trials.doubts,

@@ -13,15 +13,16 @@ use kraftd_shell::auth::ClientLogin;
 use kraftd_shell::config::{Config, Finding, Provided, Scope};
 use kraftd_shell::net::{self, Tls, Urgency, oauth};
 use kraftd_shell::server::security::{self, Security};
+use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::credentials;
 use crate::observer::http;
 
 /// How often files and dynamic configurations are compared with what is in use.
-const PERIOD: Duration = Duration::from_secs(5);
+pub(super) const PERIOD: Duration = Duration::from_secs(5);
 /// Config providers that query the Kubernetes API server are read only once in this many periods.
-const REMOTE_PERIODS: u32 = 6;
+pub(super) const REMOTE_PERIODS: u32 = 6;
 
 /// The security settings of a config, and the metadata that authentication uses.
 #[derive(Debug)]
@@ -85,9 +86,11 @@ impl Secured {
         Vec::from_iter(all.map(|(name, tls)| (name.to_owned(), tls.clone())))
     }
 
-    /// Keeps certificates, OAUTHBEARER keys and tokens current. Must be called inside a tokio
-    /// runtime.
-    pub(super) fn keep_current(&self, config: &Config) {
+    /// Keeps certificates, OAUTHBEARER keys and tokens current, until the returned tasks are
+    /// dropped. Must be called inside a tokio runtime.
+    #[must_use]
+    pub(super) fn keep_current(&self, config: &Config) -> JoinSet<()> {
+        let mut tasks = JoinSet::new();
         let now = net::wall_clock();
 
         // A process without listeners watches the certificate of its outgoing connections.
@@ -112,15 +115,16 @@ impl Secured {
         if !listeners.is_empty() {
             let published = Arc::clone(&self.published);
             let provided = config.provided.clone();
-            tokio::spawn(watch(listeners, provided, published, config.node_id));
+            tasks.spawn(watch(listeners, provided, published, config.node_id));
         }
 
         for validator in self.security.validators() {
-            tokio::spawn(oauth::follow_keys(validator));
+            tasks.spawn(oauth::follow_keys(validator));
         }
         if let Some(tokens) = self.security.tokens() {
-            tokio::spawn(oauth::follow_tokens(tokens));
+            tasks.spawn(oauth::follow_tokens(tokens));
         }
+        tasks
     }
 }
 
@@ -209,9 +213,9 @@ impl Watched {
         match self.tls.reload(&self.scope.with(changes)) {
             Ok(false) => {}
             Ok(true) => {
-                let subject = self.tls.expiry().unwrap_or_default().subject;
-                let subject = OneLine(&subject);
-                tracing::info!("Reloaded the certificates of listener {listener} ({subject})");
+                let stores = self.tls.describe_stores();
+                let stores = OneLine(&stores);
+                tracing::info!("Reloaded the certificates of listener {listener}: {stores}");
                 self.warned = Urgency::None;
             }
             Err(error) => tracing::warn!(

@@ -63,6 +63,13 @@ pub(crate) struct Producing {
 
 extends_cluster!(Producing);
 
+/// Creates [`TOPIC`] on the [`BROKERS`], and starts the producer.
+pub(crate) fn start_producer(cluster: &mut Cluster, pause_ms: u32) {
+    cluster.create(TOPIC, REPLICAS, &["min.insync.replicas=2"]);
+    let (count, pause_ms) = (PARTITIONS.to_string(), pause_ms.to_string());
+    cluster.job("numbered", &[TOPIC, &count, &pause_ms]);
+}
+
 impl Producing {
     /// Three kraftd voters. Each has a backup with the first leaders of the topic.
     pub(super) fn with_backups() -> Self {
@@ -81,9 +88,7 @@ impl Producing {
     /// Adds the brokers to a quorum, and starts all nodes and the producer.
     pub(crate) fn launch(builder: Builder, pause_ms: u32) -> Self {
         let mut cluster = builder.brokers(RELEASE, &BROKERS).launch(&[]);
-        cluster.create(TOPIC, REPLICAS, &["min.insync.replicas=2"]);
-        let (count, pause_ms) = (PARTITIONS.to_string(), pause_ms.to_string());
-        cluster.job("numbered", &[TOPIC, &count, &pause_ms]);
+        start_producer(&mut cluster, pause_ms);
         let produced = Produced::default();
         Self { produced, cluster }
     }

@@ -309,7 +309,7 @@ fn plaintext_settings() -> PeerSettings {
         entrances: Vec::new(),
         request_timeout: TIMEOUT,
         idle_max: None,
-        outgoing: Outgoing::default(),
+        outgoing: Outgoing::default().into(),
     }
 }
 

@@ -204,6 +204,7 @@ impl Node {
             Event::Broker(signal) => self.handle_crash_signal(now, *signal, effects),
             Event::BrokerAnswered(probe) => self.handle_broker_answer(now, &probe),
             Event::LogEnds(answer) => self.handle_log_ends(now, &answer),
+            Event::BrokerCredentialsChanged => self.handle_new_broker_credentials(),
             Event::SnapshotRequested => self.handle_snapshot_request(now, effects),
             Event::Terminate if self.raft.is_voter() => {
                 let image = &self.metadata.published().image;

@@ -61,6 +61,8 @@ pub enum Event {
     LogEnds(Box<LogAnswer>),
     /// A broker has answered [`Effect::ProbeLiveness`].
     BrokerAnswered(Box<LivenessProbe>),
+    /// The credentials for [`Effect::Query`] have been replaced.
+    BrokerCredentialsChanged,
     /// The operator requests a snapshot.
     SnapshotRequested,
     /// The process is about to stop.

@@ -85,6 +85,34 @@ message! {
         /// The node's report about the brokers, if it measures them. Each encoding of that report
         /// has its own tag; 13 and 28 are taken.
         readings: Bytes, 0+, tag 29;
+        /// The credentials of the node itself and of the nodes that are connected to it.
+        credentials: Vec<ViewedCredential>, 0+, tag 30;
+        /// The truststores of the node's listeners.
+        truststores: Vec<ViewedTruststore>, 0+, tag 31;
+    }
+
+    /// Equivalent credentials in [`LocalStatus`].
+    pub struct ViewedCredential {
+        /// The ids of the nodes that use them.
+        nodes: Vec<i32>, 0+;
+        /// The name of the listener.
+        listener: String, 0+;
+        /// The issuer of the certificate, or the SCRAM user.
+        name: String, 0+;
+        /// Whether they pass; see [`crate::types::credentials::CredentialState`].
+        state: i8, 0+;
+        /// The hashes of the CAs that vouch for the certificate.
+        authorities: Vec<i64>, 0+;
+    }
+
+    /// A truststore in [`LocalStatus`].
+    pub struct ViewedTruststore {
+        /// The name of the listener.
+        listener: String, 0+;
+        /// Whether the listener asks its clients for certificates.
+        checks_clients: bool, 0+;
+        /// The hashes of the trusted certificates.
+        authorities: Vec<i64>, 0+;
     }
 
     /// A config in [`LocalStatus`].

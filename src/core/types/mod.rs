@@ -4,6 +4,7 @@ mod address;
 mod broker;
 pub mod cleanup;
 pub mod conflict;
+pub mod credentials;
 pub mod damage;
 mod edit_distance;
 pub(crate) mod error_code;

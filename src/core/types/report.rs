@@ -1,7 +1,9 @@
 //! What only the process of a controller knows: whom it has refused, and what is wrong with itself.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use super::credentials::CredentialReport;
 use super::protection::Standing;
 use super::time::Timestamp;
 use super::{NodeId, Offset};
@@ -24,6 +26,7 @@ pub struct NodeReport {
     pub kraftd_voters: Vec<NodeId>,
     /// The voters that this leader holds, because they have committed records that it lacks.
     pub held_voters: Vec<NodeId>,
+    pub credentials: Arc<CredentialReport>,
 }
 
 /// The volume with the metadata log, in bytes.

@@ -8,6 +8,7 @@ pub(super) mod causes;
 pub(super) mod cluster;
 pub(super) mod comparisons;
 pub(super) mod conflicts;
+pub(super) mod credentials;
 pub(super) mod cut_off;
 pub(super) mod elections;
 pub(super) mod first_acl;

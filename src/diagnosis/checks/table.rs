@@ -211,6 +211,12 @@ checks! {
         MetadataLost "metadata-lost" Quorum|Source [OwnViews];
         /// The certificate of a kraftd node expires soon, or has expired.
         Certificate "certificate" Quorum [OwnViews] => KraftCertificateExpires;
+        /// A broker or a voter is still connected, but its credentials may fail on its next
+        /// connection: its certificate has expired or is rejected by the truststore of a kraftd
+        /// voter, or its SCRAM credential is gone or has changed. Only a kraftd leader sees the
+        /// credentials of brokers and Java voters.
+        CredentialsOutdated "credentials-outdated" Quorum [OwnViews] +Cause +Restarts
+            => KraftCredentialsOutdated;
         /// No node responded as leader. Degraded during a handover or the first start of a cluster,
         /// and otherwise Critical.
         NoLeader "no-leader" Quorum [Leader] => KraftNoLeader;

@@ -9,6 +9,7 @@ pub(super) mod cluster;
 pub(super) mod condition;
 pub mod controller_lists;
 pub(super) mod counts;
+pub(super) mod credentials;
 pub mod destination;
 pub mod digest;
 pub(super) mod directories;

@@ -539,7 +539,7 @@ impl ProtectionEvidence<'_> {
                 format!("rejected the controller ({why})"),
                 format!(
                     "Create the controller's user on the brokers. Or correct the \
-                     {BROKER_CLIENT_CONFIG} file, and restart the controller."
+                     {BROKER_CLIENT_CONFIG} file, which the controller reloads."
                 ),
             ),
             (Obstacle::Query(QueryFailure::BrokerCertificate(why)), _) => (

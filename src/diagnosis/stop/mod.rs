@@ -9,6 +9,8 @@
 //!    * a voter stops, and the voters that stay and are caught up are no majority;
 //!    * the quorum's leader stops, and a broker does not list a voter that could take over;
 //!    * a controller stops, and a broker's list of controllers would lead to no running voter;
+//!    * the quorum's leader changes, and the next one would reject the credentials of a broker, or
+//!      of voters that the majority needs;
 //!    * a partition would go offline, reject `acks=all`, recover later, or risk an unclean
 //!      election. A partition can be exempt if each of its replicas that stop is either on a hung
 //!      broker, or is an unreachable leader that already blocks writes. `StopForecast::effect` has
@@ -19,6 +21,7 @@
 //!    * one of the nodes is fenced, runs, and cannot be asked whether it serves;
 //!    * a broker's list of controllers would probably lead to no running voter, but has addresses
 //!      that could not be tested;
+//!    * the quorum's leader changes, and the SCRAM credential of such a broker or voter has changed;
 //!    * the metadata comes from the brokers, and may lack topics or configs;
 //!    * a partition depends on a `min.insync.replicas` that kraftd does not know;
 //!    * a partition depends on another broker that may have died or stalled, or whose disk is
@@ -42,6 +45,7 @@
 //!   that refuses connections may be dead, and a fenced broker that answers runs.
 
 mod controller_lists;
+mod credentials;
 mod fenced;
 mod limits;
 mod proof;
@@ -155,8 +159,10 @@ impl Question<'_> {
         let (mut objections, mut awaited_nodes) = self.reasons_for_no(evidence, &nodes, &forecast);
         let possible_servers = fenced::possible_servers(evidence, &nodes, &starting_ids);
         objections.extend(fenced::service_objection(evidence, &possible_servers));
-        // This objection can be "unknown", so it must follow every no.
+        // These objections can be "unknown", and those must follow every no.
+        objections.extend(credentials::objections(evidence, &nodes));
         objections.extend(controller_lists::objection(evidence, &nodes));
+        objections.sort_by_key(|objection| objection.reply != Reply::No);
         let is_no = !objections.is_empty();
 
         // A no also names a failed source, so that the user mends it before the next attempt.
@@ -268,6 +274,7 @@ impl Question<'_> {
         ));
         lines.extend(text::warnings(evidence, &answer.nodes));
         lines.extend(controller_lists::warnings(evidence, &answer.nodes));
+        lines.extend(credentials::warning(evidence, &answer.nodes));
         lines.extend(limits::broker_access_warning(evidence));
         lines
     }

@@ -8,6 +8,7 @@ mod comparisons;
 mod context;
 mod contradictions;
 mod controller_lists;
+mod credentials;
 mod elect;
 mod entries;
 mod fenced;

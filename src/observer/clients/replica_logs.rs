@@ -45,7 +45,7 @@ impl<'a> Listener<'a> {
     }
 
     /// The first listener with the security protocol of this client.
-    pub(crate) const fn first_for(settings: &PeerSettings) -> Self {
+    pub(crate) fn first_for(settings: &PeerSettings) -> Self {
         Self::First(settings.protocol())
     }
 

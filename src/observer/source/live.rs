@@ -13,6 +13,7 @@ use kraftd_core::controller::rehearsal::RehearsalCounts;
 use kraftd_core::image::Image;
 use kraftd_core::keys::PROTECTIONS;
 use kraftd_core::node::{PublishedState, Status};
+use kraftd_core::types::credentials::CredentialReport;
 use kraftd_core::types::protection::{Force, Protection, Standing};
 use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, ReplicaKey, Timestamp};
@@ -68,6 +69,7 @@ pub struct Live {
     min_isr: ArcSwapOption<usize>,
     measured: ArcSwapOption<Measured>,
     report: ArcSwap<NodeReport>,
+    credentials: ArcSwap<CredentialReport>,
     voters: Refreshed<BTreeMap<NodeId, VoterQueryResult>>,
     address_tests: ArcSwap<AddressTests>,
     source: Refreshed<Source>,
@@ -98,6 +100,7 @@ impl Live {
             min_isr: ArcSwapOption::empty(),
             measured: ArcSwapOption::empty(),
             report: ArcSwap::default(),
+            credentials: ArcSwap::default(),
             voters: Refreshed::default(),
             address_tests: ArcSwap::default(),
             source: Refreshed::default(),
@@ -211,6 +214,10 @@ impl Live {
         self.report.store(Arc::new(report));
     }
 
+    pub fn set_credentials(&self, report: Arc<CredentialReport>) {
+        self.credentials.store(report);
+    }
+
     /// What this controller tells others of itself, without its findings.
     pub fn report(&self, status: &Status) -> NodeReport {
         let refusals = status.refusals.iter();
@@ -237,6 +244,7 @@ impl Live {
             kraftd_voters: kraftd_voters.collect(),
             held_voters: held_voters.map(|voter| voter.id).collect(),
             protections: self.protections().unwrap_or_default().to_vec(),
+            credentials: self.credentials.load_full(),
             ..NodeReport::clone(&self.report.load())
         }
     }
@@ -278,7 +286,10 @@ impl Live {
         }
 
         let published = self.published();
-        let report = self.report(status);
+        let report = NodeReport {
+            brokers: Some(published.image.brokers().keys().copied().collect()),
+            ..self.report(status)
+        };
         let answers = controller_answers(status, &published.image, report, &self.voters.get());
         let node = LocalNode {
             status: Arc::clone(status),

@@ -179,10 +179,13 @@ impl Duty {
     async fn measure(&self, live: Weak<Live>) {
         let mut running: Option<Measurement> = None;
         let mut rights = None;
+        let mut credentials = self.settings.outgoing.watch();
         while let Some(live) = live.upgrade() {
             let before = rights.replace(rights_of(&live.published().image));
+            let has_other_rights =
+                before.is_some_and(|have_changed| have_changed(&live.published().image));
             if let Some(running) = &mut running
-                && before.is_some_and(|have_changed| have_changed(&live.published().image))
+                && (credentials.take_change() || has_other_rights)
             {
                 running.forget_denials();
             }

@@ -117,14 +117,16 @@ async fn run(
     live: Arc<Live>,
 ) {
     while let Some(client) = &client
-        && let Err(why) = client.start().await
+        && let Err(why) = client.await_token().await
     {
         tracing::warn!("Sick brokers may go unnoticed: {why:#}");
         sleep(TOKEN_BACKOFF).await;
     }
 
     let duty = Duty {
-        settings: client.map_or_else(PeerSettings::for_brokers, |client| client.settings),
+        settings: client.map_or_else(PeerSettings::for_brokers, |client| {
+            client.into_running(|| ())
+        }),
         listener,
         has_http: true,
         is_at_entrance,

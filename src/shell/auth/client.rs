@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use kraftd_core::image::ScramCredential;
 use kraftd_core::types::scram::ScramMechanism;
 use kraftd_core::types::{Timestamp, quote};
 
@@ -121,6 +122,26 @@ impl ClientLogin {
             Credential::Scram { is_token: true, .. } => None,
             Credential::Plain { name, .. } | Credential::Scram { name, .. } => Some(name),
             _ => None,
+        }
+    }
+
+    /// The mechanism and the user, if these are the credentials of a SCRAM user.
+    pub(crate) fn scram_user(&self) -> Option<(ScramMechanism, &str)> {
+        match &self.credential {
+            Credential::Scram { mechanism, .. } => Some((*mechanism, self.user()?)),
+            _ => None,
+        }
+    }
+
+    /// Whether a server with the SCRAM credential `stored` would accept the password.
+    pub(crate) fn has_password_of(&self, stored: &ScramCredential) -> bool {
+        match &self.credential {
+            Credential::Scram {
+                mechanism,
+                password,
+                ..
+            } => scram::is_password_of(*mechanism, Some(stored), password),
+            _ => false,
         }
     }
 

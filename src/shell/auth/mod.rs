@@ -73,6 +73,16 @@ pub struct Login {
     pub principal: Principal,
     /// When the credential expires, if it does.
     pub expires_at: Option<Timestamp>,
+    /// The stored credential that a SCRAM user has proven.
+    pub scram: Option<ScramLogin>,
+}
+
+/// The SCRAM credential of a user, as it was at an authentication.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScramLogin {
+    pub user: String,
+    pub mechanism: ScramMechanism,
+    pub credential: ScramCredential,
 }
 
 impl Login {
@@ -85,6 +95,7 @@ impl Login {
         Self {
             principal,
             expires_at,
+            scram: None,
         }
     }
 }

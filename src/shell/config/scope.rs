@@ -70,6 +70,12 @@ impl Config {
 }
 
 impl Scope {
+    /// Whether both have the same configs, with the same values.
+    #[must_use]
+    pub fn has_same_configs(&self, other: &Self) -> bool {
+        self.texts == other.texts
+    }
+
     /// Configs that stand alone, such as the `ssl.*` options of a JAAS entry.
     #[must_use]
     pub fn of(texts: BTreeMap<String, String>) -> Self {

@@ -8,9 +8,11 @@ use kraftd_core::types::report::{Attempt, Stage};
 use kraftd_core::types::{Principal, SecurityProtocol, quote};
 use tokio::time::Instant;
 
+use super::credentials::Presented;
 use super::links::Link;
 use super::login::LoginState;
 use super::refusals::refusals;
+use crate::net::ClientCertificate;
 
 /// The client of a connection.
 pub(crate) struct Peer {
@@ -21,6 +23,7 @@ pub(crate) struct Peer {
     /// The principal from the client's certificate or SASL authentication; ANONYMOUS without
     /// either.
     pub(crate) principal: Principal,
+    pub(crate) certificate: Option<Arc<ClientCertificate>>,
     /// The state of the client's SASL authentication, on a SASL listener.
     pub(crate) login: Option<Box<LoginState>>,
     /// What the client reports about itself (KIP-511). It is used only in logs.
@@ -44,10 +47,25 @@ impl Peer {
             listener,
             protocol,
             principal,
+            certificate: None,
             login: None,
             client: ClientInfo::default(),
             link: None,
             fetches_as_observer: false,
+        }
+    }
+
+    /// Notes with which credentials a broker or a voter has authenticated this connection.
+    pub(crate) fn record_credentials(&mut self) {
+        let scram = self.login.as_ref().and_then(|login| login.scram());
+        if let Some(link) = &mut self.link
+            && (scram.is_some() || self.certificate.is_some())
+        {
+            link.set_credentials(Presented {
+                listener: Arc::clone(&self.listener),
+                certificate: self.certificate.clone(),
+                scram: scram.cloned(),
+            });
         }
     }
 

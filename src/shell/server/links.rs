@@ -8,24 +8,35 @@ use kraftd_core::types::NodeId;
 use kraftd_core::{controller, raft};
 
 use super::core::{Core, Request};
+use super::credentials::{NodeAuthentications, Presented};
 use crate::lock;
 
 /// One pair for a broker's heartbeat connections and one for its fetch connections: how many are
 /// open, and whether the broker closed the last one.
 type Counts = [(usize, bool); 2];
-const HEARTBEATS: usize = 0;
-const FETCHES: usize = 1;
 
-/// The connection counts of each broker that has an open connection.
+/// What a node uses a connection for. The number is the position in [`Counts`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LinkKind {
+    Heartbeats = 0,
+    Fetches = 1,
+}
+
 #[derive(Clone, Default)]
-pub(crate) struct Links(Arc<Mutex<HashMap<NodeId, Counts>>>);
+pub(crate) struct Links {
+    /// The connection counts of each broker that has an open connection.
+    counts: Arc<Mutex<HashMap<NodeId, Counts>>>,
+    pub(crate) authentications: NodeAuthentications,
+}
 
 /// Counts one connection until it is dropped.
 pub(crate) struct Link {
     links: Links,
     core: Arc<dyn Core>,
     broker: NodeId,
-    kind: usize,
+    kind: LinkKind,
+    /// Keeps the connection's entry in [`Links::authentications`] alive.
+    presented: Option<Arc<Presented>>,
     is_closed_by_broker: bool,
 }
 
@@ -37,26 +48,34 @@ impl Links {
             Request::Controller {
                 request: controller::Request::BrokerHeartbeat(heartbeat),
                 ..
-            } => (NodeId(heartbeat.broker_id.0), HEARTBEATS),
+            } => (NodeId(heartbeat.broker_id.0), LinkKind::Heartbeats),
             Request::Raft {
                 request: raft::Request::Fetch(fetch),
                 ..
-            } if fetch.replica.id.0 >= 0 => (fetch.replica.id, FETCHES),
+            } if fetch.replica.id.0 >= 0 => (fetch.replica.id, LinkKind::Fetches),
             _ => return None,
         };
 
-        lock(&self.0).entry(broker).or_default()[kind].0 += 1;
+        lock(&self.counts).entry(broker).or_default()[kind as usize].0 += 1;
         Some(Link {
             links: self.clone(),
             core: Arc::clone(core),
             broker,
             kind,
+            presented: None,
             is_closed_by_broker: false,
         })
     }
 }
 
 impl Link {
+    /// Records the credentials of the connection, in place of those of an earlier authentication.
+    pub(crate) fn set_credentials(&mut self, presented: Presented) {
+        let presented = self.presented.insert(Arc::new(presented));
+        let authentications = &self.links.authentications;
+        authentications.add(self.broker, self.kind, presented);
+    }
+
     /// Ends the link after a read has found the end of the stream, or `error`. A timeout does not
     /// count as a close by the broker.
     pub(crate) fn end(mut self, error: Option<&io::Error>) {
@@ -68,11 +87,11 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        let mut links = lock(&self.links.0);
+        let mut links = lock(&self.links.counts);
         let Some(counts) = links.get_mut(&self.broker) else {
             return;
         };
-        let (open, is_closed_by_broker) = &mut counts[self.kind];
+        let (open, is_closed_by_broker) = &mut counts[self.kind as usize];
         *open -= 1;
         *is_closed_by_broker = self.is_closed_by_broker;
         if counts.iter().any(|(open, _)| *open > 0) {

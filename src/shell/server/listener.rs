@@ -347,6 +347,7 @@ async fn handshake(
         Closing::Garbage(format!("no TLS handshake within {seconds} s"))
     })??;
 
+    peer.certificate = tls.client_certificate(&stream);
     if peer.login.is_none() {
         peer.principal = principal;
     }

@@ -18,7 +18,7 @@ use kraftd_core::types::{OneLine, Principal, Timestamp, quote};
 use tokio::time::Instant;
 
 use super::closing::Closing;
-use crate::auth::{Login, LoginError, Mechanisms, ServerExchange, ServerStep};
+use crate::auth::{Login, LoginError, Mechanisms, ScramLogin, ServerExchange, ServerStep};
 use crate::net::{aside, wall_clock};
 use crate::wire::api_table;
 use crate::wire::frame::API_VERSIONS_KEY;
@@ -68,6 +68,7 @@ struct Session {
     mechanism: String,
     /// When the session expires.
     ends: Option<Instant>,
+    scram: Option<ScramLogin>,
 }
 
 /// The result of processing one SASL token of the client.
@@ -239,6 +240,11 @@ impl LoginState {
         self.session.as_ref().map(|session| &session.principal)
     }
 
+    /// The SCRAM credential that the client has proven in its last login.
+    pub(crate) fn scram(&self) -> Option<&ScramLogin> {
+        self.session.as_ref()?.scram.as_ref()
+    }
+
     /// Starts a session and returns its length in milliseconds, 0 for no limit.
     fn establish(&mut self, mechanism: String, login: Login, now: Timestamp) -> i64 {
         let configured = self.sasl.mechanisms.session_ms_max(&mechanism);
@@ -251,6 +257,7 @@ impl LoginState {
             principal: login.principal,
             mechanism,
             ends: length.and_then(|length| Instant::now().checked_add(length)),
+            scram: login.scram,
         });
         self.phase = Phase::LoggedIn;
         lifetime.unwrap_or(0)

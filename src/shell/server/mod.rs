@@ -12,6 +12,7 @@ mod client;
 mod closing;
 mod connection;
 pub mod core;
+mod credentials;
 mod dispatch;
 mod limits;
 mod links;
@@ -38,6 +39,7 @@ use tokio::task::JoinSet;
 
 pub use self::closing::Warnings;
 use self::core::Core;
+pub use self::credentials::{CredentialReview, NodeAuthentications};
 pub use self::dispatch::log_levels::LogLevels;
 use self::dispatch::{Dispatch, Fetches};
 use self::limits::budget::Budget;
@@ -243,6 +245,12 @@ impl Server {
     #[must_use]
     pub fn invalid_connections(&self) -> u64 {
         self.shared.warnings.total()
+    }
+
+    /// The credentials with which brokers and voters are connected.
+    #[must_use]
+    pub fn authentications(&self) -> NodeAuthentications {
+        self.shared.service.links.authentications.clone()
     }
 
     /// Returns when a listener ends by itself, which is a bug.

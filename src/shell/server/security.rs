@@ -17,6 +17,8 @@ pub struct Security {
     listeners: BTreeMap<String, ListenerSecurity>,
     /// The TLS and SASL config of connections to other controllers.
     pub outgoing: Outgoing,
+    /// The listener from which [`Self::outgoing`] is taken.
+    pub(crate) outgoing_listener: String,
 }
 
 /// TLS and SASL of one listener.
@@ -65,6 +67,7 @@ pub fn load(
     if let Some(first) = first {
         let name = &first.endpoint.name;
         let own = security.listeners.get(name);
+        security.outgoing_listener.clone_from(name);
         security.outgoing.tls = own.and_then(|own| own.tls.clone());
         if first.endpoint.protocol.has_sasl() {
             let scope = config.scope(name);
@@ -161,6 +164,12 @@ impl Security {
     pub fn tls(&self) -> impl Iterator<Item = (&str, &Tls)> {
         let listeners = self.listeners.iter();
         listeners.filter_map(|(name, listener)| Some((name.as_str(), listener.tls.as_ref()?)))
+    }
+
+    /// Whether a listener has TLS or SASL.
+    #[must_use]
+    pub fn is_secured(&self) -> bool {
+        self.tls().next().is_some() || self.asks_for_credentials()
     }
 
     /// Whether a listener asks its clients for SASL credentials or for a certificate.

@@ -152,6 +152,11 @@ impl Safeguards {
         draft.records
     }
 
+    /// Schedules a new check of our credentials on the brokers, which may have refused the old ones.
+    pub(crate) fn on_new_credentials(&mut self) {
+        self.comparisons.access.reset_credentials_check_backoffs();
+    }
+
     /// Called before the controller handles any request. A config change schedules a scan for
     /// demoted leaders. An ACL or SCRAM change schedules a new check of our credentials and ACLs on
     /// the brokers.

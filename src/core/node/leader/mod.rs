@@ -489,6 +489,12 @@ impl Node {
         }
     }
 
+    pub(super) fn handle_new_broker_credentials(&mut self) {
+        if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
+            soft.safeguards.on_new_credentials();
+        }
+    }
+
     /// Records that a broker that may be looking for this controller is alive.
     pub(super) fn handle_broker_answer(&mut self, now: Now, probe: &LivenessProbe) {
         if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {

@@ -10,9 +10,10 @@ use kraftd_core::node::Status;
 use kraftd_core::types::Timestamp;
 
 use super::table::Check;
-use super::{node, refusals};
+use super::{credentials, node, refusals};
 use crate::context::QuorumPhase;
 use crate::facts::cluster::ClusterFacts;
+use crate::facts::credentials::VoterCredentials;
 use crate::facts::members::Quorum;
 use crate::facts::since::Since;
 use crate::finding::{Finding, Severity};
@@ -64,6 +65,7 @@ pub fn compare_controllers(quorum: &Quorum<'_>, local_status: Option<&Status>) -
             .iter()
             .flat_map(|member| voters::member_findings(quorum, member)),
     );
+    findings.extend(credentials::voter_findings(&VoterCredentials::of(quorum)));
     findings.extend(addresses::other_address_findings(quorum));
 
     // In a new cluster, the voters have empty logs, so starting one cannot lose metadata and needs
@@ -106,12 +108,15 @@ fn is_leaderless(quorum: &Quorum<'_>, findings: &[Finding]) -> bool {
         && checks.any(|check| matches!(check, Check::NoLeader | Check::TwoHistories))
 }
 
-/// Sets `is_doubted` on each voter that has a finding other than `shared-id`. When deciding whether
-/// another node can be stopped, such a voter does not count toward the majority, even if it
-/// fetches.
+/// Sets `may_not_vote` on each voter that has a finding. When deciding whether another node can be
+/// stopped, such a voter does not count toward the majority, even if it fetches.
+///
+/// Two checks do not count. `shared-id` is about another process. Outdated credentials matter only
+/// if the leader changes, which `stop/credentials.rs` considers.
 pub fn mark_voters_with_findings(facts: &mut ClusterFacts) {
     let mut findings = compare_controllers(&facts.controllers(), local_status_in(facts));
-    findings.retain(|finding| finding.check != Check::SharedId);
+    findings
+        .retain(|finding| !matches!(finding.check, Check::SharedId | Check::CredentialsOutdated));
 
     for voter in &mut facts.quorum.voters {
         voter.may_not_vote = findings
@@ -139,6 +144,8 @@ pub fn findings(facts: &ClusterFacts, now: Timestamp) -> Vec<Finding> {
             .iter()
             .filter_map(node::finding_from_note),
     );
+
+    findings.extend(credentials::broker_findings(&VoterCredentials::of(&quorum)));
 
     // Several nodes can report that the commits have stalled, but one such finding is enough.
     let local_findings = facts

@@ -11,6 +11,7 @@ use super::reachability::{
     wrong_advertised_address_finding,
 };
 use crate::checks::histories::{self, DISCARD_ADVICE, KEEP_ADVICE};
+use crate::facts::credentials::VoterCredentials;
 use crate::facts::members::{Controller, Quorum};
 use crate::facts::phase::NodePhase;
 use crate::facts::voter::VoterFacts;
@@ -421,7 +422,13 @@ fn broken_link_finding(quorum: &Quorum<'_>, member: &Controller<'_>) -> Option<F
     let voters = member.voter.and(member.view)?.voters.iter();
     let mut peers =
         voters.filter(|voter| voter.key.id != member.id && is_running_peer(voter.key.id));
-    let silent_peer = peers.clone().find(|peer| is_silent(peer))?;
+
+    // `credentials-outdated` names the voter that needs the fix. The guess below would blame the
+    // first voter that has got the new credentials.
+    let is_explained = |id| VoterCredentials::of(quorum).explains_broken_link(member.id, id);
+    let silent_peer = peers
+        .clone()
+        .find(|peer| is_silent(peer) && !is_explained(peer.key.id))?;
 
     // If this member reaches a third voter, blame the silent peer. If it reaches none, blame the
     // member itself.

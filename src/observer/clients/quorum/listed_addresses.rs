@@ -150,7 +150,7 @@ async fn identify(address: &HostPort, plan: &AddressTestPlan) -> Destination {
         entrances: Vec::new(),
         request_timeout: STEP_LIMIT,
         idle_max: None,
-        outgoing: Outgoing::default(),
+        outgoing: Outgoing::default().into(),
     };
     let response = Box::pin(view::read(&anonymous, address, None)).await;
     judge_response(response, plan)

@@ -8,7 +8,7 @@ mod server;
 mod tests;
 
 pub(super) use client::Client;
-use kraftd_core::image::Image;
+use kraftd_core::image::{Image, ScramCredential};
 use kraftd_core::types::ScramMechanism;
 pub(super) use messages::is_name;
 pub(super) use server::{Decoys, Server};
@@ -23,12 +23,21 @@ pub fn is_scram_password(image: &Image, user: &str, password: &str) -> bool {
     let matches = |mechanism: ScramMechanism| {
         let known = image.scram().get(&(user.to_owned(), mechanism.id()));
         let known = known.filter(|known| known.iterations >= ScramMechanism::ITERATIONS_MIN);
-        let salt = known.map_or(&[][..], |known| &known.salt);
-        let iterations = known.map_or(ScramMechanism::ITERATIONS_MIN, |known| known.iterations);
-        let salted = mechanism.salted(password.as_bytes(), salt, iterations.unsigned_abs());
-        known.is_some_and(|known| is_equal(&mechanism.keys(&salted).stored, &known.stored_key))
+        is_password_of(mechanism, known, password)
     };
     matches(ScramMechanism::Sha256) || matches(ScramMechanism::Sha512)
+}
+
+/// Whether `known` was derived from the password. It does the same work without a credential.
+pub(super) fn is_password_of(
+    mechanism: ScramMechanism,
+    known: Option<&ScramCredential>,
+    password: &str,
+) -> bool {
+    let salt = known.map_or(&[][..], |known| &known.salt);
+    let iterations = known.map_or(ScramMechanism::ITERATIONS_MIN, |known| known.iterations);
+    let salted = mechanism.salted(password.as_bytes(), salt, iterations.unsigned_abs());
+    known.is_some_and(|known| is_equal(&mechanism.keys(&salted).stored, &known.stored_key))
 }
 
 /// The text that both sides sign.

@@ -9,8 +9,8 @@ use kraftd_core::types::{Principal, Timestamp};
 use super::messages::{ClientFinal, ClientFirst, encode};
 use super::{TOKEN_EXTENSION, is_equal, signed, xor};
 use crate::auth::{
-    AccountName, Credentials, Login, LoginError, SaslServerError, ServerExchange, ServerStep,
-    TokenCredential, random,
+    AccountName, Credentials, Login, LoginError, SaslServerError, ScramLogin, ServerExchange,
+    ServerStep, TokenCredential, random,
 };
 
 /// The longest message of a client. An exchange keeps the first message in memory, and real ones
@@ -175,13 +175,21 @@ impl Server {
                 return Err(SaslServerError::UnknownDelegationToken(name).into());
             }
             _ if !is_proven => return Err(SaslServerError::WrongPassword(name).into()),
-            Account::User(user, _) => Login::of_user(user, None),
+            Account::User(user, credential) => Login {
+                scram: Some(ScramLogin {
+                    user: user.clone(),
+                    mechanism: self.mechanism,
+                    credential,
+                }),
+                ..Login::of_user(user, None)
+            },
             Account::Token(token) => Login {
                 principal: Principal {
                     token_authenticated: true,
                     ..token.owner
                 },
                 expires_at: Some(token.expires_at),
+                scram: None,
             },
         };
 

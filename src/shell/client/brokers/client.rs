@@ -317,7 +317,8 @@ impl From<PeerError> for QueryFailure {
 /// The failure to report if only one side uses TLS. This needs a test of the port, because a
 /// listener with another protocol only closes the connection, as a stopping broker does.
 async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFailure> {
-    let tls = settings.outgoing.tls.as_ref();
+    let outgoing = settings.outgoing.current();
+    let tls = outgoing.tls.as_ref();
     let port = Port::examine(to, tls, settings.request_timeout).await?;
     let verb = if port.has_tls {
         "needs"
@@ -331,7 +332,7 @@ async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFai
 /// The failure to report if the listener needs SASL and the client has none. Such a listener closes
 /// the connection at the first unauthenticated request.
 async fn missing_login(settings: &PeerSettings, to: &HostPort) -> Option<QueryFailure> {
-    if settings.outgoing.login.is_some() {
+    if settings.protocol().has_sasl() {
         return None;
     }
     let connection = Connection::open_limited(settings, to, RESPONSE_BYTES_MAX).await;

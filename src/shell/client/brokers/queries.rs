@@ -15,8 +15,8 @@ use tokio::time::{sleep, timeout};
 
 use super::client::{BrokerClient, Recipient};
 use super::kept::Kept;
-use crate::client::Outgoing;
 use crate::client::peer::shared::PeerSettings;
+use crate::client::peer::shared::SharedOutgoing;
 use crate::config::HostPort;
 use crate::lock;
 use crate::open_files::OpenFiles;
@@ -40,7 +40,7 @@ impl PeerSettings {
             entrances: Vec::new(),
             request_timeout: BROKER_TIMEOUT,
             idle_max: None,
-            outgoing: Outgoing::default(),
+            outgoing: SharedOutgoing::default(),
         }
     }
 }

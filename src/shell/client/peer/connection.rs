@@ -76,7 +76,7 @@ impl Connection {
         let addresses = resolver.addresses(to, timeout).await;
         let addresses = addresses.map_err(|error| error.at(CallStep::Name))?;
 
-        let outgoing = &settings.outgoing;
+        let outgoing = &settings.outgoing.current();
         let opened = dial::open((to.0, &addresses), outgoing, Steps::of(timeout));
         let Ready { stream, renew_at } = opened.await?;
 

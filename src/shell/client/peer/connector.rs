@@ -376,7 +376,8 @@ impl Connection<'_> {
         let addresses = shared.resolver.addresses((host, *port), steps.limit);
         let addresses = addresses.await?;
         lock(status).addresses.clone_from(&addresses);
-        dial::open((host, &addresses), &shared.settings.outgoing, steps).await
+        let outgoing = shared.settings.outgoing.current();
+        dial::open((host, &addresses), &outgoing, steps).await
     }
 
     fn steps<'a>(&self, progressed: &'a (dyn Fn() + Sync)) -> Steps<'a> {
@@ -529,7 +530,7 @@ impl Connection<'_> {
     /// Logs in again before the session expires.
     async fn log_in_again(&self, ready: &mut Ready) -> Result<(), End> {
         let settings = &self.connector.shared.settings;
-        let Some(login) = &settings.outgoing.login else {
+        let Some(login) = &settings.outgoing.current().login else {
             ready.renew_at = None;
             return Ok(());
         };

@@ -61,7 +61,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
     work: impl FnOnce(Connection) -> F,
 ) -> Result<T, Unusable> {
     let limit = settings.request_timeout;
-    let outgoing = &settings.outgoing;
+    let outgoing = &settings.outgoing.current();
 
     // The step that hangs has to fail before a caller ends the whole visit at `limit`.
     let opening = PeerSettings {
@@ -140,7 +140,7 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
     }
 
     let limit = settings.request_timeout;
-    let outgoing = &settings.outgoing;
+    let outgoing = &settings.outgoing.current();
     let mismatch = async {
         let port = Port::examine(to, outgoing.tls.as_ref(), limit).await?;
         match port.service {
@@ -154,9 +154,19 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
             }
         }
 
-        let mut anonymous = settings.clone();
-        anonymous.outgoing.login = None;
-        anonymous.outgoing.tls.take_if(|_| !port.has_tls);
+        let without_login = Outgoing {
+            tls: if port.has_tls {
+                outgoing.tls.clone()
+            } else {
+                None
+            },
+            login: None,
+            names: outgoing.names.clone(),
+        };
+        let anonymous = PeerSettings {
+            outgoing: without_login.into(),
+            ..settings.clone()
+        };
         let connection = Connection::open(&anonymous, to).await.ok()?;
         port.login_mismatch(outgoing, &connection.mechanisms().await.ok()?)
     };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use kraftd_core::node::Event;
 use kraftd_core::types::{NodeId, SecurityProtocol};
 
@@ -28,13 +29,14 @@ pub struct PeerSettings {
     /// The idle time after which a connection is closed, unless it is to be kept open.
     pub idle_max: Option<Duration>,
     /// The TLS and SASL config.
-    pub outgoing: Outgoing,
+    pub outgoing: SharedOutgoing,
 }
 
 impl PeerSettings {
     /// The security protocol of outgoing connections.
-    pub const fn protocol(&self) -> SecurityProtocol {
-        protocol_with(self.outgoing.tls.is_some(), self.outgoing.login.is_some())
+    pub fn protocol(&self) -> SecurityProtocol {
+        let outgoing = self.outgoing.current();
+        protocol_with(outgoing.tls.is_some(), outgoing.login.is_some())
     }
 }
 
@@ -59,6 +61,49 @@ pub struct Outgoing {
 impl std::fmt::Debug for Outgoing {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Outgoing").finish_non_exhaustive()
+    }
+}
+
+/// The [`Outgoing`] for new connections. A replacement applies to all clones.
+#[derive(Clone, Debug, Default)]
+pub struct SharedOutgoing(Arc<ArcSwap<Outgoing>>);
+
+impl SharedOutgoing {
+    #[must_use]
+    pub fn current(&self) -> Arc<Outgoing> {
+        self.0.load_full()
+    }
+
+    pub fn replace(&self, outgoing: Arc<Outgoing>) {
+        self.0.store(outgoing);
+    }
+
+    #[must_use]
+    pub fn watch(&self) -> OutgoingWatch {
+        OutgoingWatch {
+            shared: self.clone(),
+            seen: self.current(),
+        }
+    }
+}
+
+/// Tells a user of [`SharedOutgoing`] when its results and backoffs are outdated.
+pub struct OutgoingWatch {
+    shared: SharedOutgoing,
+    seen: Arc<Outgoing>,
+}
+
+impl OutgoingWatch {
+    /// Whether the credentials have been replaced since the last call.
+    pub fn take_change(&mut self) -> bool {
+        let before = std::mem::replace(&mut self.seen, self.shared.current());
+        !Arc::ptr_eq(&before, &self.seen)
+    }
+}
+
+impl From<Outgoing> for SharedOutgoing {
+    fn from(outgoing: Outgoing) -> Self {
+        Self(Arc::new(ArcSwap::from_pointee(outgoing)))
     }
 }
 

@@ -18,6 +18,7 @@ mod self_test;
 mod settings;
 mod signature;
 mod sources;
+mod standing;
 mod trust;
 mod verify;
 mod words;
@@ -34,6 +35,7 @@ use reload::Watch;
 use rustls::pki_types::{ServerName, UnixTime};
 pub use self_test::SelfTest;
 use settings::Usage;
+pub(crate) use standing::ClientCertificate;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use words::Role;
@@ -239,6 +241,20 @@ impl Tls {
     /// Whether the listener asks its clients for certificates.
     pub(crate) fn checks_clients(&self) -> bool {
         self.shared.loaded.load().checks_clients
+    }
+
+    /// Describes the keystore and the truststore for the log.
+    #[must_use]
+    pub fn describe_stores(&self) -> String {
+        let loaded = self.shared.loaded.load();
+        let truststore = format!("the truststore has {}", loaded.trust);
+        match loaded.keys.first_to_end() {
+            Some(key) => {
+                let issuer = kraftd_core::types::quote(&key.issuer);
+                format!("the keystore has {key}, issued by \"{issuer}\"; {truststore}")
+            }
+            None => truststore,
+        }
     }
 
     /// The certificate that expires first.

@@ -48,7 +48,7 @@ pub(super) struct OwnKey {
     pub(super) alias: String,
     pub(super) certified: Arc<CertifiedKey>,
     pub(super) subject: String,
-    issuer: String,
+    pub(super) issuer: String,
     pub(super) starts: UnixTime,
     pub(super) ends: UnixTime,
     /// The start of the validity of the chain's certificate that expires first, at `ends`.

@@ -2,13 +2,17 @@
 //! Java does. The rules of the web, which webpki applies, reject many chains of company CAs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
+use kraftd_core::types::credentials::AuthorityId;
+use kraftd_core::types::format::examples;
 use kraftd_core::types::quote;
 use rustls::DistinguishedName;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::words::{Cause, Rejection, Role};
+use super::standing::trusted_ids;
+use super::words::{Cause, Rejection, Role, date};
 use super::{outdated, path, signature};
 use crate::pki::{Certificate, KeyType, Name};
 
@@ -32,6 +36,8 @@ pub(super) struct Trust {
     /// The trusted certificates, by the [`Name::canonical`] form of their subjects.
     certificates: BTreeMap<Vec<String>, Vec<CertificateDer<'static>>>,
     subjects: Vec<DistinguishedName>,
+    /// The ids of the certificates, for the report to other nodes.
+    authorities: Vec<AuthorityId>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// Whether only certificates that webpki accepts too are accepted.
     is_strict: bool,
@@ -47,8 +53,11 @@ impl Trust {
     ) -> Self {
         let mut certificates = BTreeMap::<_, Vec<_>>::new();
         let mut subjects = BTreeSet::new();
+        let mut authorities = Vec::new();
         for der in trusted {
-            if let Ok(Certificate { subject, .. }) = Certificate::parse(der) {
+            if let Ok(certificate) = Certificate::parse(der) {
+                authorities.extend(trusted_ids(&certificate));
+                let subject = certificate.subject;
                 subjects.insert(subject.raw);
                 let named = certificates.entry(subject.canonical);
                 named.or_default().push(der.clone());
@@ -63,6 +72,7 @@ impl Trust {
         Self {
             certificates,
             subjects: subjects.iter().map(|name| name.to_vec().into()).collect(),
+            authorities,
             algorithms,
             is_strict,
             warnings: outdated::Warnings::default(),
@@ -79,7 +89,11 @@ impl Trust {
         self.certificates.is_empty()
     }
 
-    fn named(&self, name: &Name<'_>) -> impl Iterator<Item = Certificate<'_>> {
+    pub(super) fn authorities(&self) -> &[AuthorityId] {
+        &self.authorities
+    }
+
+    pub(super) fn named(&self, name: &Name<'_>) -> impl Iterator<Item = Certificate<'_>> {
         let named = self.certificates.get(&name.canonical).into_iter().flatten();
         named.filter_map(|der| Certificate::parse(der).ok())
     }
@@ -146,6 +160,19 @@ impl Trust {
             outdated::check_strictly(trusted, own, others, now, role, self.algorithms)?;
         }
         Ok(outdated::reason(certificate, role == Role::Server).map(str::to_owned))
+    }
+}
+
+/// Names the first few certificates, each with its expiry date.
+impl fmt::Display for Trust {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let certificates = self.certificates.values().flatten();
+        let names = Vec::from_iter(certificates.filter_map(|der| {
+            let certificate = Certificate::parse(der).ok()?;
+            let subject = quote(&certificate.subject.to_string());
+            Some(format!("\"{subject}\" (until {})", date(certificate.ends)))
+        }));
+        f.write_str(&examples(&names, names.len()))
     }
 }
 

@@ -197,6 +197,7 @@ impl Service for Dispatch {
 
         if let (Call::Core(request), None) = (&call, &peer.link) {
             peer.link = self.links.open(&self.core, request);
+            peer.record_credentials();
         }
         if let Call::Local(Local::DescribeCluster(request)) = &call {
             describe_cluster::await_election(request, &meta, &*self.core).await;

@@ -155,4 +155,5 @@ fn finish(peer: &mut Peer) {
             peer.principal = principal.clone();
         }
     }
+    peer.record_credentials();
 }

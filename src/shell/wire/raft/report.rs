@@ -1,6 +1,11 @@
-//! The refusals, findings and protections in a node's local status.
+//! The refusals, findings, protections and credentials in a node's local status.
+
+use std::sync::Arc;
 
 use kraftd_core::records::rpc;
+use kraftd_core::types::credentials::{
+    AuthorityId, Credential, CredentialReport, CredentialState, CredentialUse, TruststoreDigest,
+};
 use kraftd_core::types::protection::{Force, Protection, Standing};
 use kraftd_core::types::report::{
     Attempt, NodeReport, OwnFinding, Refusal, Stage, TopicDigest, Volume,
@@ -67,7 +72,60 @@ pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
         protections: protections.collect(),
         refusals: refusals.collect(),
         findings: findings.collect(),
+        ..encode_credentials(&report.credentials)
+    }
+}
+
+fn encode_credentials(report: &CredentialReport) -> rpc::LocalStatus {
+    let numbers = |ids: &[AuthorityId]| ids.iter().map(|id| id.0).collect();
+    let credentials = report.in_use.iter().map(|used| rpc::ViewedCredential {
+        nodes: used.nodes.iter().map(|id| id.0).collect(),
+        listener: used.credential.listener.clone(),
+        name: used.credential.name.clone(),
+        state: used.credential.state as i8,
+        authorities: numbers(&used.credential.authorities),
         ..Default::default()
+    });
+
+    let truststores = report.truststores.iter();
+    let truststores = truststores.map(|truststore| rpc::ViewedTruststore {
+        listener: truststore.listener.clone(),
+        checks_clients: truststore.checks_clients,
+        authorities: numbers(&truststore.authorities),
+        ..Default::default()
+    });
+
+    rpc::LocalStatus {
+        credentials: credentials.collect(),
+        truststores: truststores.collect(),
+        ..Default::default()
+    }
+}
+
+/// A credential in a state that only a later release knows is left out.
+fn decode_credentials(view: &rpc::LocalStatus) -> CredentialReport {
+    let ids = |numbers: &[i64]| numbers.iter().copied().map(AuthorityId).collect();
+    let in_use = view.credentials.iter().filter_map(|viewed| {
+        let mut states = CredentialState::ALL.into_iter();
+        Some(CredentialUse {
+            nodes: viewed.nodes.iter().copied().map(NodeId).collect(),
+            credential: Credential {
+                listener: viewed.listener.clone(),
+                name: viewed.name.clone(),
+                state: states.find(|state| *state as i8 == viewed.state)?,
+                authorities: ids(&viewed.authorities),
+            },
+        })
+    });
+
+    let truststores = view.truststores.iter().map(|viewed| TruststoreDigest {
+        listener: viewed.listener.clone(),
+        checks_clients: viewed.checks_clients,
+        authorities: ids(&viewed.authorities),
+    });
+    CredentialReport {
+        in_use: in_use.collect(),
+        truststores: truststores.collect(),
     }
 }
 
@@ -132,5 +190,6 @@ pub(super) fn decode(view: &rpc::LocalStatus) -> NodeReport {
         protections: protections.collect(),
         refusals: refusals.collect(),
         findings: findings.collect(),
+        credentials: Arc::new(decode_credentials(view)),
     }
 }

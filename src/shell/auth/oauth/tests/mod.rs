@@ -113,6 +113,7 @@ fn tokens_and_messages_checked_like_kafka() {
                 let Login {
                     principal,
                     expires_at,
+                    ..
                 } = login;
                 assert_eq!(
                     serde_json::to_string(&principal.name).unwrap(),

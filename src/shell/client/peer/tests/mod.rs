@@ -113,7 +113,7 @@ fn settings() -> PeerSettings {
         entrances: Vec::new(),
         request_timeout: TIMEOUT,
         idle_max: None,
-        outgoing: Outgoing::default(),
+        outgoing: Outgoing::default().into(),
     }
 }
 

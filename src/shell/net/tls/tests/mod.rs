@@ -10,6 +10,7 @@ mod refused;
 mod reload;
 mod self_test;
 mod settings;
+mod standing;
 mod strict;
 mod variants;
 

@@ -239,7 +239,11 @@ async fn messages_of_commands(server: Tls, client: Tls) -> [String; 2] {
     });
 
     let mut settings = PeerSettings::for_brokers();
-    settings.outgoing.tls = Some(client);
+    let outgoing = crate::client::Outgoing {
+        tls: Some(client),
+        ..Default::default()
+    };
+    settings.outgoing = outgoing.into();
     let error = Connection::open(&settings, &address).await.err().unwrap();
     let of_broker = explain_broker(&settings, &address, error).await;
     let visited = visit(&settings, &address, |_| async { Ok(()) }).await;

@@ -1,0 +1,104 @@
+//! Reloads the file in `kraftd.broker.client.config` while the node runs.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use kraftd_core::types::OneLine;
+use kraftd_shell::config::client::ClientConfig;
+use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
+use kraftd_shell::config::{Finding, Scope};
+use kraftd_shell::net::{Tls, Urgency, wall_clock};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::client::Client;
+use super::logins::broker_client;
+use super::security::{PERIOD, REMOTE_PERIODS};
+
+/// Why a changed file does not replace the one in use.
+#[derive(Debug, thiserror::Error)]
+enum Unusable {
+    #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))]
+    Invalid(Vec<Finding>),
+    /// The protocol selects the brokers' listener, and the start has decided by the credentials
+    /// whether the status page needs a token.
+    #[error("another security.protocol, or a first keystore, needs a restart")]
+    NeedsRestart,
+    #[error("the certificate in its keystore has expired")]
+    ExpiredCertificate,
+    #[error("{0:#}")]
+    Failed(anyhow::Error),
+}
+
+/// Keeps the credentials of `client`, which was loaded from `file`, current until the process ends.
+/// New connections of all holders of its settings use them; open connections stay. `on_reload` runs
+/// after each replacement.
+pub(super) async fn follow(file: String, mut client: Client, on_reload: impl Fn()) {
+    let in_use = client.settings.outgoing.clone();
+    let mut _renewals = client.secured.keep_current(&client.config);
+    let mut last_warning = None;
+
+    loop {
+        let is_remote = client.config.provided.is_remote();
+        sleep(PERIOD * if is_remote { REMOTE_PERIODS } else { 1 }).await;
+
+        match load_successor(&file, &client).await {
+            Ok(None) => last_warning = None,
+            Ok(Some(successor)) => {
+                client = successor;
+                in_use.replace(client.settings.outgoing.current());
+                // Dropping the old tasks ends the reload of the old keystores and tokens.
+                _renewals = client.secured.keep_current(&client.config);
+                last_warning = None;
+                on_reload();
+                tracing::info!("Reloaded {BROKER_CLIENT_CONFIG} from {}", OneLine(&file));
+            }
+            // The next round tries again, because the file may name a keystore that is yet to come.
+            Err(why) => {
+                let warning = Some(why.to_string());
+                if warning != last_warning {
+                    tracing::warn!(
+                        "Cannot use the changed {BROKER_CLIENT_CONFIG}, so the old credentials \
+                         stay in use: {}",
+                        OneLine(&why.to_string())
+                    );
+                }
+                last_warning = warning;
+            }
+        }
+    }
+}
+
+/// Loads the client that `file` describes now; `None` if that is still `current`.
+async fn load_successor(file: &str, current: &Client) -> Result<Option<Client>, Unusable> {
+    let path = file.to_owned();
+    let configs = Arc::clone(&current.security_configs);
+    let loaded = spawn_blocking(move || has_changed(&path, &configs).then(|| broker_client(&path)));
+    let successor = match loaded.await {
+        Ok(None) => return Ok(None),
+        Ok(Some((Some(successor), _))) => successor,
+        Ok(Some((None, findings))) => return Err(Unusable::Invalid(findings)),
+        Err(panic) => return Err(Unusable::Failed(panic.into())),
+    };
+
+    let gains_credentials = successor.has_credentials() && !current.has_credentials();
+    if successor.settings.protocol() != current.settings.protocol() || gains_credentials {
+        return Err(Unusable::NeedsRestart);
+    }
+
+    let outgoing = successor.settings.outgoing.current();
+    let expiry = outgoing.tls.as_ref().and_then(Tls::expiry);
+    if expiry.is_some_and(|expiry| expiry.urgency(wall_clock()) == Urgency::Expired) {
+        return Err(Unusable::ExpiredCertificate);
+    }
+
+    let token = successor.await_token().await;
+    token.map_err(|failure| Unusable::Failed(failure.into()))?;
+    Ok(Some(successor))
+}
+
+/// Compares values and not the file, because a config provider may supply the password.
+fn has_changed(file: &str, in_use: &Scope) -> bool {
+    let read = ClientConfig::for_brokers(Path::new(file));
+    !read.is_ok_and(|config| config.security.has_same_configs(in_use))
+}

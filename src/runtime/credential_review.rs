@@ -1,0 +1,61 @@
+//! Keeps the part of a controller's report current that says whose credentials may no longer pass.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use kraftd_core::types::NodeId;
+use kraftd_core::types::credentials::CredentialReport;
+use kraftd_core::types::format::{examples, form};
+use kraftd_shell::server::CredentialReview;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::observer::source::live::Live;
+
+/// The interval between two reviews. It is short, because a script may run `can-stop` right after
+/// it has changed a password.
+const PERIOD: Duration = Duration::from_millis(500);
+
+/// Repeats the review until the node ends.
+pub(super) async fn keep_reviewing(live: Weak<Live>, mut review: CredentialReview) {
+    let mut outdated = BTreeSet::new();
+    while let Some(live) = live.upgrade() {
+        let published = live.published();
+        let reviewed = spawn_blocking(move || {
+            let report = review.report(published.is_current.then_some(&published.image));
+            (review, report)
+        });
+        let report;
+        (review, report) = match reviewed.await {
+            Ok(result) => result,
+            Err(error) => {
+                // The last report must not go on saying that all is well.
+                live.set_credentials(Arc::default());
+                return tracing::error!("Credentials are no longer reviewed: {error}");
+            }
+        };
+
+        let before = std::mem::replace(&mut outdated, outdated_nodes(&report));
+        let added = Vec::from_iter(outdated.difference(&before));
+        if !added.is_empty() {
+            tracing::warn!(
+                "The credentials of {} {} may no longer pass, so the next failover can cut {} off; \
+                 `kraftd status` shows the fix",
+                form(added.len(), "node", "nodes"),
+                examples(&added, added.len()),
+                form(added.len(), "it", "them")
+            );
+        }
+        live.set_credentials(Arc::new(report));
+
+        drop(live);
+        sleep(PERIOD).await;
+    }
+}
+
+fn outdated_nodes(report: &CredentialReport) -> BTreeSet<NodeId> {
+    let in_use = report.in_use.iter();
+    let outdated = in_use.filter(|used| !used.credential.state.is_accepted());
+    outdated.flat_map(|used| &used.nodes).copied().collect()
+}
