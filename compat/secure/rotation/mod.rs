@@ -3,7 +3,9 @@
 
 mod site;
 
-use self::site::{OPERATOR, QUERIER, Site, TIMEOUT, Trusted, UNTIL_HEALTHY, UNTIL_PROTECTED};
+use self::site::{
+    OPERATOR, QUERIER, SET_PASSWORD, Site, TIMEOUT, Trusted, UNTIL_HEALTHY, UNTIL_PROTECTED,
+};
 use crate::harness::security::{Protocol, USERS, password};
 use crate::harness::{Builder, Kind, OLDEST, Voters, phrase, release, until};
 use crate::quorum::messages::producing::{BROKERS, Produced, start_producer};
@@ -202,9 +204,17 @@ impl Site {
         self.until_reported("Brokers 100, 101, 102 use the SCRAM user 'broker', whose credentials");
         self.until_answer(leader, "no");
 
-        // The finding says to create the user again. Nobody can tell that its password is the same.
-        self.set_password("broker", &password("broker"));
-        self.until_reported("whose password has been set again");
+        // "Restore the password of the brokers". Nobody can tell that the password is the same.
+        let [first, ..] = BROKERS;
+        self.set_jaas(first, NEW_USER, "second");
+        self.roll(&[first]);
+        let variables = [
+            ("BROKER", &*self.address(first)),
+            ("NEW_USER", "broker"),
+            ("SECRET", &password("broker")),
+        ];
+        self.follow(SET_PASSWORD, &variables);
+        self.until_reported("Brokers 101, 102 use the SCRAM user 'broker', whose password has");
         self.until_answer(leader, "unknown");
     }
 

@@ -107,25 +107,36 @@ impl<'a> FaultGroup<'a> {
     }
 
     /// Says how to mend it. `noun` is "broker" or "voter".
-    ///
-    /// Where the change can be undone, that comes first: it takes effect at once, whereas a rolling
-    /// restart can stall, because the other brokers cannot open the connection on which they would
-    /// report that a restarted replica is in sync again.
     pub(crate) fn fix(&self, noun: &str) -> String {
         const GUIDE: &str = "docs/guide/rotation.md";
 
         let nodes = noun_with_names(noun, &self.nodes);
-        let order = match (self.nodes.len(), noun) {
-            (1, _) => "it",
-            (_, "voter") => "them one at a time, the leader last",
-            _ => "them one at a time",
+        let is_voter = noun == "voter";
+        let restart = match self.nodes.len() {
+            1 => "restart it",
+            _ if is_voter => "restart them one at a time, the leader last",
+            _ => "restart them one at a time",
         };
+
         // Brokers keep their connections and their old keystore for the controllers until they
         // restart, whereas kraftd reloads its keystore.
-        let apply_certificate = if noun == "voter" {
+        let apply_certificate = if is_voter {
             "kraftd reloads it; a Java controller needs a restart.".to_owned()
         } else {
-            format!("Then restart {order}: a reload with kafka-configs.sh is not enough.")
+            format!("Then {restart}: a reload with kafka-configs.sh is not enough.")
+        };
+
+        // A rolling restart can stall, because the other brokers may be unable to open the
+        // connection on which they report that a replica is in sync again. Adding a CA again avoids
+        // that. A password cannot be restored first, because only brokers accept that request, and
+        // they may be unable to forward it.
+        let way_out = if is_voter || self.nodes.len() == 1 {
+            String::new()
+        } else {
+            format!(
+                " If a restarted broker stays out of the ISRs, see \
+                 {GUIDE}#restore-the-password-of-the-brokers."
+            )
         };
 
         match self.fault {
@@ -138,13 +149,11 @@ impl<'a> FaultGroup<'a> {
                 format!("Renew the certificate of {nodes}. {apply_certificate}")
             }
             CredentialFault::UserRemoved => format!(
-                "Create that user again with its old password. Then give {nodes} the new user in \
-                 sasl.jaas.config, and restart {order}. See {GUIDE}#rotate-a-scram-password."
+                "Put a user that exists into sasl.jaas.config of {nodes}, and {restart}.{way_out}"
             ),
             CredentialFault::PasswordWrong | CredentialFault::PasswordChanged => format!(
-                "Put the user's current password into sasl.jaas.config of {nodes}, and restart \
-                 {order}. If that stalls, set the old password again, and follow \
-                 {GUIDE}#rotate-a-scram-password."
+                "Put the user's current password into sasl.jaas.config of {nodes}, and \
+                 {restart}.{way_out}"
             ),
         }
     }

@@ -56,6 +56,37 @@ fn credential_report((in_use, authorities): Report<'_>) -> CredentialReport {
     }
 }
 
+fn local_status(id: i32, report: Report<'_>) -> LocalStatus {
+    LocalStatus {
+        key: key(id),
+        report: NodeReport {
+            brokers: Some(vec![NodeId(1), NodeId(2)]),
+            credentials: Arc::new(credential_report(report)),
+            ..NodeReport::default()
+        },
+        cluster_id: String::new(),
+        role: Default::default(),
+        hint: LeaderHint::default(),
+        voters: Vec::new(),
+        high_watermark: 0,
+        log_start: None,
+        log_end: 0,
+        last_epoch: Default::default(),
+        log_incarnation: 0,
+        is_recovering: false,
+        loss_severity: Default::default(),
+        is_unproven: false,
+        wall: Timestamp(0),
+        notes: Vec::new(),
+        disk_overdue_ms: None,
+        conflict: None,
+        epoch_start_time: None,
+        topics: None,
+        members: None,
+        readings: Default::default(),
+    }
+}
+
 /// The brokers 1 and 2, and the voters 11 to 13 with these reports. 11 leads.
 fn cluster(reports: [Report<'_>; 3]) -> Cluster {
     let voters = [11, 12, 13].map(|id| VoterView {
@@ -69,15 +100,7 @@ fn cluster(reports: [Report<'_>; 3]) -> Cluster {
     };
 
     let answers = (11..).zip(reports).map(|(id, report)| {
-        let status = LocalStatus {
-            key: key(id),
-            report: NodeReport {
-                brokers: Some(vec![NodeId(1), NodeId(2)]),
-                credentials: Arc::new(credential_report(report)),
-                ..NodeReport::default()
-            },
-            ..LocalStatus::default()
-        };
+        let status = local_status(id, report);
         let response = DescribeQuorumResponse::failed(RaftError::None, None, hint.clone());
         Answer {
             address: HostPort::parse(&format!("c{id}:9093")).unwrap(),
