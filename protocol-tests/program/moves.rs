@@ -188,6 +188,9 @@ fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
     .unwrap();
     fs::write(site.node.path(half).join("kraftd-origin"), &origin[..9]).unwrap();
     fs::write(site.node.path(staged), "node").unwrap();
+    for (dir, mode) in [(half, 0o700), (PARTITION, 0o750)] {
+        fs::set_permissions(site.node.path(dir), fs::Permissions::from_mode(mode)).unwrap();
+    }
     for _ in 0..2 {
         site.apply("new", 1, "").assert(0, "");
         let file = fs::read(&site.node.config).unwrap();
@@ -199,6 +202,7 @@ fn broker_keeps_its_identity_and_gets_the_new_log_and_file() {
     }
     assert_eq!(site.identity(), identity);
     assert_eq!(mode(site.node.path("server.properties")), old_mode);
+    assert_eq!(mode(site.node.path(PARTITION)), 0o750);
     for left in [half, staged, "__cluster_metadata-0/replaced-2"] {
         assert!(!site.node.path(left).exists(), "{left}");
     }

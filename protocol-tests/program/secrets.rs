@@ -1,9 +1,12 @@
 //! Secrets stay in their files.
 
+use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+
+use rustix::process::Signal;
 
 use crate::harness::controller::Kraftd;
 use crate::harness::node::{CLUSTER, Node};
@@ -53,6 +56,40 @@ fn start_closes_an_existing_directory_only_to_others() {
 
     node.run_until("kraftd started");
     assert_eq!(mode(&partition), 0o770);
+}
+
+#[test]
+fn group_reads_snapshots_as_it_reads_segments() {
+    for (umask, expected) in [("umask 022", 0o440), ("umask 077", 0o400)] {
+        let node = Node::new();
+        let format = ["format", "-c", &node.config, "-t", CLUSTER, "-s"];
+        run(&mut kraftd_after(umask, &format)).assert(0, "");
+        let snapshots = || {
+            let entries = fs::read_dir(node.path(PARTITION)).unwrap();
+            let paths = entries.map(|entry| entry.unwrap().path());
+            Vec::from_iter(paths.filter(|path| path.extension() == Some("checkpoint".as_ref())))
+        };
+        let modes = || Vec::from_iter(snapshots().iter().map(|path| mode(path)));
+        let start = || {
+            let server = serve(&mut kraftd_after(umask, &["start", &node.config]));
+            server.output.await_line("active controller in epoch");
+            server
+        };
+        assert_eq!(modes(), [expected]);
+
+        let server = start();
+        server.signal(Signal::USR1);
+        server.output.await_line("wrote the snapshot");
+        server.stop_with_log();
+        assert_eq!(modes(), [expected; 2]);
+
+        // As kraftd 0.9.0 has stored them.
+        for snapshot in snapshots() {
+            fs::set_permissions(snapshot, Permissions::from_mode(0o400)).unwrap();
+        }
+        start().stop_with_log();
+        assert_eq!(BTreeSet::from_iter(modes()), [expected].into());
+    }
 }
 
 #[test]

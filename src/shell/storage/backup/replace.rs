@@ -125,6 +125,10 @@ fn replace_log(root: &Path, source_dir: &Path, owner: Option<Owner>) -> Result<(
         return Err(fault);
     }
 
+    // The copy is private, but readers in the node's group must keep their access.
+    let has_log = fs::exists(&live_log_dir);
+    fs::share_with_group_like(&new_log_dir, if has_log { &live_log_dir } else { root });
+
     let exchange_result = fs::exchange(&new_log_dir, &live_log_dir);
     let swap_result = match exchange_result.as_ref().map_err(Errno::from_io_error) {
         Err(_) if !fs::exists(&live_log_dir) => fs::rename(&new_log_dir, &live_log_dir),

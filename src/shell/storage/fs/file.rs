@@ -1,8 +1,7 @@
 //! An open file, on the real file system or on a simulated one that a test has mounted.
 
-use std::fs::Permissions;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -144,9 +143,14 @@ impl File {
         }
     }
 
+    /// Takes all write permissions away. Whoever could read the file still can.
     pub(crate) fn make_read_only(&self) -> io::Result<()> {
         match self {
-            Self::Real(file) => file.set_permissions(Permissions::from_mode(0o400)),
+            Self::Real(file) => {
+                let mut permissions = file.metadata()?.permissions();
+                permissions.set_readonly(true);
+                file.set_permissions(permissions)
+            }
             Self::Mounted(..) => Ok(()),
             Self::Closed(_) => Err(ErrorKind::Unsupported.into()),
         }

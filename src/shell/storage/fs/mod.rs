@@ -15,6 +15,6 @@ pub(crate) use self::mounted::{is_simulated, simulated_directory_id};
 pub(crate) use self::paths::{
     check_writable, close_to_others, copy, create_dir, create_private_dir, exchange, exists,
     hard_link, is_dir, metadata, modified_time, ownership, persist, read, read_dir, read_link,
-    remove_dir_all, remove_file, rename, set_mode, write,
+    remove_dir_all, remove_file, rename, set_mode, share_with_group_like, write,
 };
 pub use self::paths::{create_dir_all, is_file};

@@ -3,7 +3,7 @@
 
 use std::fs::{DirBuilder, Permissions};
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use kraftd_core::types::Timestamp;
@@ -119,6 +119,25 @@ pub(crate) fn close_to_others(path: &Path) {
              secrets in the metadata: {error}",
             path.display()
         );
+    }
+}
+
+/// Lets the group of `path` read it, and enter it if it is a directory, as far as `model` allows
+/// that to the same group. Only readers beside the node need this, so a failure is only a warning.
+pub(crate) fn share_with_group_like(path: &Path, model: &Path) {
+    const GROUP_READ: u32 = 0o040;
+    const GROUP_ENTER: u32 = 0o010;
+    let (Some(metadata), Some(model)) = (ownership(path), ownership(model)) else {
+        return;
+    };
+
+    let enter = if metadata.is_dir() { GROUP_ENTER } else { 0 };
+    let missing = model.mode() & !metadata.mode() & (GROUP_READ | enter);
+    if missing != 0
+        && metadata.gid() == model.gid()
+        && let Err(error) = set_mode(path, metadata.mode() | missing)
+    {
+        tracing::warn!("Cannot let the group read {}: {error}", path.display());
     }
 }
 

@@ -31,8 +31,9 @@ use self::cancellation::Cancellation;
 use self::portions::PortionFsyncs;
 use self::temporary::TemporaryFile;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use super::fs::{File, atomic};
-use super::listing::{checkpoint_id, checkpoint_name};
+use super::fs::{self, File, atomic};
+use super::listing::{self, checkpoint_id, checkpoint_name};
+use super::log::segment;
 use super::reader::file::{MetadataFile, Role};
 use super::reader::scan::decode_control_records;
 use super::reader::walk::{Damage, Item, Walk};
@@ -40,6 +41,19 @@ use super::reader::walk::{Damage, Item, Walk};
 /// The path of the snapshot `id` in the partition's directory `dir`.
 pub fn path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
     dir.join(checkpoint_name(id))
+}
+
+/// Lets the group read the snapshots in the partition's directory `dir`, if it can read the newest
+/// segment. kraftd 0.9.0 and older have stored snapshots with the mode 0400.
+pub(super) fn share_like_segments(dir: &Path) -> Result<()> {
+    let listing = listing::list(dir)?;
+    if let Some(base) = listing.segment_bases.last() {
+        let segment = segment::log_path(dir, *base);
+        for id in listing.checkpoints {
+            fs::share_with_group_like(&path(dir, id), &segment);
+        }
+    }
+    Ok(())
 }
 
 /// An open checkpoint file.

@@ -37,6 +37,7 @@ use super::log::{Log, SegmentLimits};
 use super::recovery::{OpenOptions, RecoveryPlan};
 use super::snapshot::cancellation::{CancelOnDrop, cancellation};
 use super::snapshot::receive::{IncomingSnapshot, PartOutcome};
+use super::snapshot::share_like_segments;
 
 /// Queued appends share one fsync until they reach this size.
 const APPEND_GROUP_BYTES_MAX: usize = 8 << 20;
@@ -112,6 +113,7 @@ impl Store {
 
         let proven_losses = Arc::clone(&plan.vote.state.proven_losses);
         let (log, recovered) = plan.apply(limits)?;
+        share_like_segments(&options.dir)?;
         let store = Self {
             dir: options.dir.clone(),
             snapshot_delete_delay_ms: options.snapshot_delete_delay_ms,

@@ -51,7 +51,8 @@ fn written_snapshot_is_complete_and_read_only() {
     let path = write(dir.path());
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     let mode = std::fs::metadata(&path).unwrap().permissions().mode();
-    assert_eq!(mode & 0o777, 0o400);
+    // The umask decides whether the group can read it.
+    assert_eq!(mode & 0o737, 0o400);
     let file = SnapshotFile::open(&path).unwrap();
     let summary = file.verify().unwrap();
     assert_eq!(summary.control_records, [ControlRecord::KraftVersion(1)]);
