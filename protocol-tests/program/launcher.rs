@@ -10,6 +10,7 @@ use std::process::Command;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use crate::harness::controller::AUTHORIZER;
 use crate::harness::node::HOST;
 use crate::harness::ports::free_port;
 use crate::harness::process::{WAIT_MAX, poll, run};
@@ -260,6 +261,40 @@ fn appender_gives_the_name_and_the_threshold_of_the_file() {
     );
     assert!(stderr.contains(" INFO "), "{stderr}");
     assert_eq!(fs::read_dir(logs).unwrap().count(), 1);
+}
+
+#[test]
+fn denials_go_to_the_file_of_the_authorizer() {
+    for is_additive in [false, true] {
+        let machine = Machine::new();
+        let log4j = format!(
+            "{LOG4J}log4j.appender.own=org.apache.log4j.DailyRollingFileAppender
+            log4j.appender.own.File=${{kafka.logs.dir}}/kafka-authorizer.log
+            log4j.logger.kafka.authorizer.logger=INFO, own
+            log4j.additivity.kafka.authorizer.logger={is_additive}"
+        );
+        fs::write(machine.dir.path().join("log4j"), log4j).unwrap();
+        let words = format!(
+            "-Dkafka.logs.dir=logs -Dlog4j.configuration=file:log4j {LOGIN} kafka.Kafka server \
+             --override {AUTHORIZER} --override super.users=User:node"
+        );
+        let node = serve(&mut machine.java(&[], &words));
+        node.output.await_line("active controller in epoch");
+
+        let controller = format!("--bootstrap-controller={}", machine.address);
+        let mut denied = kraftd(&["quorum", &controller, "--command-config=client"]);
+        run(denied.current_dir(&machine.dir).env("KAFKA_OPTS", LOGIN));
+        node.stop_with_log();
+
+        let text = |name| fs::read_to_string(machine.dir.path().join("logs").join(name)).unwrap();
+        let denials = text("kafka-authorizer.log");
+        let is_denial = |line: &str| line.contains("User:admin is Denied");
+        assert!(
+            !denials.is_empty() && denials.lines().all(is_denial),
+            "{denials}"
+        );
+        assert_eq!(text("server.log").lines().any(is_denial), is_additive);
+    }
 }
 
 #[test]

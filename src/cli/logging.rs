@@ -7,6 +7,7 @@ use std::fmt::{self, Write as _};
 use anyhow::{Context as _, anyhow, bail};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use kraftd_core::controller::security::authorize::AUTHORIZER_LOGGER;
 use kraftd_core::keys::loggers::{Level, Loggers};
 use kraftd_core::types::OneLine;
 use kraftd_shell::config::log4j::{Logging, Outputs};
@@ -29,20 +30,22 @@ use crate::runtime::stderr::{self, LogLine};
 /// `kraftd::http`.
 const OMITTED_PREFIXES: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::"];
 
-/// Starts logging for the rest of the process: to stderr, and to a file if `log4j` has one. The
+/// Starts logging for the rest of the process: to stderr, and to the files of `log4j`. The
 /// result changes the levels later.
 ///
 /// # Errors
 /// The level, the filter or the format is invalid, or the log thread cannot be started.
 pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<LogLevels> {
     let environment = std::env::var("RUST_LOG").ok();
-    let (loggers, thresholds) = match log4j {
-        Some(log4j) if args.log_level.is_none() && environment.is_none() => {
-            (log4j.loggers.clone(), Thresholds::of(&log4j.outputs))
-        }
+    let outputs = log4j.map(|log4j| &log4j.outputs);
+    let (loggers, routes) = match log4j {
+        Some(log4j) if args.log_level.is_none() && environment.is_none() => (
+            log4j.loggers.clone(),
+            Routes::with_thresholds(&log4j.outputs),
+        ),
         _ => {
             let loggers = loggers(args.log_level.as_deref(), environment.as_deref())?;
-            (loggers, Thresholds::NONE)
+            (loggers, Routes::unfiltered(outputs))
         }
     };
 
@@ -51,7 +54,7 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
         .clone()
         .or_else(|| std::env::var("KRAFTD_LOG_FORMAT").ok());
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(thresholds)
+        .with_writer(routes)
         .with_ansi(false)
         .log_internal_errors(false);
     let lines = match format.as_deref() {
@@ -62,8 +65,11 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
 
     let no_thread = "cannot start the log thread";
     stderr::start().context(no_thread)?;
-    if let Some(file) = log4j.and_then(|log4j| log4j.outputs.file.as_ref()) {
+    if let Some(file) = outputs.and_then(|outputs| outputs.file.as_ref()) {
         stderr::copy_to_file(file).context(no_thread)?;
+    }
+    if let Some(file) = outputs.and_then(|outputs| outputs.authorizer.as_ref()) {
+        stderr::copy_to_authorizer_file(&file.path).context(no_thread)?;
     }
 
     let (filter, handle) = reload::Layer::new(filter(&loggers));
@@ -79,37 +85,55 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
     Ok(LogLevels::new(loggers, Box::new(show)))
 }
 
-/// The most verbose level that each output takes, whatever the levels of the loggers are.
-struct Thresholds {
+/// Decides which outputs take a line that the levels of the loggers have let pass.
+struct Routes {
+    /// The most verbose level that stderr takes.
     stderr: LevelFilter,
+    /// The same for the file of the root logger.
     file: LevelFilter,
+    /// The same for the authorizer's file, which takes only the authorizer's lines.
+    authorizer_file: LevelFilter,
+    /// Whether the file of the root logger takes the authorizer's lines.
+    is_authorizer_additive: bool,
 }
 
-impl Thresholds {
-    const NONE: Self = Self {
-        stderr: LevelFilter::TRACE,
-        file: LevelFilter::TRACE,
-    };
+impl Routes {
+    /// The routes to `outputs`, without their thresholds.
+    fn unfiltered(outputs: Option<&Outputs>) -> Self {
+        let authorizer = outputs.and_then(|outputs| outputs.authorizer.as_ref());
+        Self {
+            stderr: LevelFilter::TRACE,
+            file: LevelFilter::TRACE,
+            authorizer_file: authorizer.map_or(LevelFilter::OFF, |_| LevelFilter::TRACE),
+            is_authorizer_additive: authorizer.is_none_or(|file| file.is_additive),
+        }
+    }
 
-    const fn of(outputs: &Outputs) -> Self {
+    fn with_thresholds(outputs: &Outputs) -> Self {
+        let authorizer = outputs.authorizer.as_ref();
         Self {
             stderr: to_filter(outputs.stderr_threshold),
             file: to_filter(outputs.file_threshold),
+            authorizer_file: to_filter(authorizer.map_or(Level::Off, |file| file.threshold)),
+            ..Self::unfiltered(Some(outputs))
         }
     }
 }
 
-impl MakeWriter<'_> for Thresholds {
+impl MakeWriter<'_> for Routes {
     type Writer = LogLine;
 
     fn make_writer(&self) -> LogLine {
-        LogLine::FOR_ALL
+        LogLine::FOR_ROOT
     }
 
     fn make_writer_for(&self, event: &Metadata<'_>) -> LogLine {
+        let level = *event.level();
+        let is_of_authorizer = event.target() == AUTHORIZER_LOGGER;
         LogLine {
-            is_for_stderr: *event.level() <= self.stderr,
-            is_for_file: *event.level() <= self.file,
+            is_for_stderr: level <= self.stderr,
+            is_for_file: level <= self.file && (!is_of_authorizer || self.is_authorizer_additive),
+            is_for_authorizer_file: level <= self.authorizer_file && is_of_authorizer,
         }
     }
 }

@@ -148,7 +148,7 @@ impl Write for LogFile {
         {
             let path = self.path.display();
             tracing::warn!(
-                "Cannot write {path}: {error}. Until the file is writable again, kraftd logs only \
+                "Cannot write {path}: {error}. Until the file is writable again, its lines go only \
                  to stderr"
             );
         }

@@ -1,8 +1,8 @@
-//! Writes to stderr, and to the log file if there is one, without blocking the other threads.
+//! Writes to stderr, and to the log files if there are any, without blocking the other threads.
 //!
 //! A pipe whose reader hangs blocks every write. So one thread writes, and the others add lines to
 //! a buffer. When the buffer is full, lines are dropped and counted in the log. The process waits
-//! for the writer before it ends, but not for long. The file has a buffer and a thread of its own,
+//! for the writer before it ends, but not for long. Each file has a buffer and a thread of its own,
 //! so that a hung disk does not cost stderr a line, nor a hung reader the file.
 //!
 //! `tracing-appender` cannot flush without ending, and has no order between log lines and others.
@@ -35,6 +35,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 static STDERR: Lines = Lines::new();
 static LOG_FILE: Lines = Lines::new();
+static AUTHORIZER_FILE: Lines = Lines::new();
 
 /// Starts the writer, which also prints panics.
 ///
@@ -52,6 +53,14 @@ pub fn start() -> io::Result<()> {
 /// The system cannot start a thread.
 pub fn copy_to_file(path: &Path) -> io::Result<()> {
     spawn_writer("log-file", &LOG_FILE, LogFile::new(path))
+}
+
+/// Writes the further lines of the authorizer to this file.
+///
+/// # Errors
+/// The system cannot start a thread.
+pub fn copy_to_authorizer_file(path: &Path) -> io::Result<()> {
+    spawn_writer("authorizer-file", &AUTHORIZER_FILE, LogFile::new(path))
 }
 
 fn spawn_writer(
@@ -82,12 +91,15 @@ fn spawn_writer(
 pub struct LogLine {
     pub is_for_stderr: bool,
     pub is_for_file: bool,
+    pub is_for_authorizer_file: bool,
 }
 
 impl LogLine {
-    pub const FOR_ALL: Self = Self {
+    /// A line for the outputs of the root logger, whatever their thresholds are.
+    pub const FOR_ROOT: Self = Self {
         is_for_stderr: true,
         is_for_file: true,
+        is_for_authorizer_file: false,
     };
 
     fn add(&self, line: &[u8], bytes_max: usize) {
@@ -96,6 +108,9 @@ impl LogLine {
         }
         if self.is_for_file && LOG_FILE.lock().has_writer {
             LOG_FILE.add(line, bytes_max);
+        }
+        if self.is_for_authorizer_file {
+            AUTHORIZER_FILE.add(line, bytes_max);
         }
     }
 }
@@ -115,15 +130,16 @@ impl Write for LogLine {
 pub fn say(text: &str) {
     let line = format!("{text}\n");
     if STDERR.lock().has_writer {
-        LogLine::FOR_ALL.add(line.as_bytes(), IMPORTANT_BYTES_MAX);
+        LogLine::FOR_ROOT.add(line.as_bytes(), IMPORTANT_BYTES_MAX);
     } else {
         // stderr may be closed.
         let _ = io::stderr().write_all(line.as_bytes());
     }
 }
 
-/// Waits until everything is written, for at most 2 s for each of stderr and the file.
+/// Waits until everything is written, for at most 2 s for each of stderr and the files.
 pub fn flush() {
+    AUTHORIZER_FILE.flush(FLUSH_TIMEOUT);
     LOG_FILE.flush(FLUSH_TIMEOUT);
     STDERR.flush(FLUSH_TIMEOUT);
 }

@@ -15,8 +15,8 @@ const THRESHOLD_FILTER: &str = "ThresholdFilter";
 #[derive(Default)]
 pub(super) struct Written {
     pub(super) root: Logger,
-    /// The level of each named logger.
-    pub(super) levels: BTreeMap<String, String>,
+    /// The other loggers, by name.
+    pub(super) named: BTreeMap<String, Logger>,
     pub(super) appenders: BTreeMap<String, Appender>,
     /// The filters that apply to all appenders.
     pub(super) filters: Filters,
@@ -26,6 +26,8 @@ pub(super) struct Written {
 pub(super) struct Logger {
     pub(super) level: Option<String>,
     pub(super) appenders: References,
+    /// `false` keeps the logger's events from the appenders of the root logger.
+    pub(super) additivity: Option<String>,
 }
 
 /// The names of appenders, each with the least level that the reference lets pass.
@@ -103,6 +105,7 @@ fn level_and_appenders(text: &str) -> Logger {
     Logger {
         level: words.next(),
         appenders: words.map(|name| (name, None)).collect(),
+        additivity: None,
     }
 }
 
@@ -116,8 +119,11 @@ fn log4j_1(properties: &Properties) -> Written {
 
     let loggers = below(properties, "log4j.logger.").chain(below(properties, "log4j.category."));
     for (name, text) in loggers {
-        let level = level_and_appenders(text).level.unwrap_or_default();
-        written.levels.insert(name.to_owned(), level);
+        let logger = Logger {
+            additivity: properties.get(&format!("log4j.additivity.{name}")).cloned(),
+            ..level_and_appenders(text)
+        };
+        written.named.insert(name.to_owned(), logger);
     }
 
     for (key, value) in below(properties, "log4j.appender.") {
@@ -142,9 +148,9 @@ fn log4j_2(properties: &Properties) -> Written {
 
     // An id groups the properties of one logger or appender, and one of these has its name.
     for (id, name) in ids_with(properties, "logger.", ".name") {
-        if let Some(level) = logger_of_log4j_2(properties, &id).level {
-            written.levels.insert(name, level);
-        }
+        written
+            .named
+            .insert(name, logger_of_log4j_2(properties, &id));
     }
     for (id, name) in ids_with(properties, "appender.", ".name") {
         let option = |option: &str| properties.get(&format!("{id}.{option}")).cloned();
@@ -175,6 +181,7 @@ fn logger_of_log4j_2(properties: &Properties, id: &str) -> Logger {
         logger.level = Some(level.clone());
     }
     logger.appenders.extend(references(properties, id));
+    logger.additivity = properties.get(&format!("{id}.additivity")).cloned();
     logger
 }
 
@@ -224,12 +231,15 @@ pub(super) fn tree(document: &Node, options: &Options) -> Written {
     // Each kind of logger also has an asynchronous form, such as `AsyncRoot`.
     for (kind, loggers) in field(config, "Loggers").entries() {
         for node in loggers.items() {
-            let level = reader.text(node, "level");
+            let logger = Logger {
+                level: reader.text(node, "level"),
+                appenders: reader.references(node),
+                additivity: reader.text(node, "additivity"),
+            };
             if kind.to_lowercase().ends_with("root") {
-                let appenders = reader.references(node);
-                written.root = Logger { level, appenders };
-            } else {
-                written.levels.extend(reader.text(node, "name").zip(level));
+                written.root = logger;
+            } else if let Some(name) = reader.text(node, "name") {
+                written.named.insert(name, logger);
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Reads from the log4j config that a JVM would get: the levels of its loggers, and where the root
-//! logger writes which levels. Layouts, rolling policies and reloading are not implemented.
+//! logger and the authorizer write which levels. Layouts, rolling policies and reloading are not
+//! implemented.
 
 mod formats;
 mod outputs;
@@ -13,7 +14,7 @@ use kraftd_core::keys::loggers::{Level, Loggers};
 use kraftd_core::types::quote;
 
 use self::formats::Written;
-pub use self::outputs::{Outputs, Unsupported};
+pub use self::outputs::{AuthorizerFile, Outputs, Unsupported};
 use super::jvm::Options;
 use super::{properties, yaml};
 
@@ -106,7 +107,7 @@ fn parse(path: &Path, options: &Options) -> Result<Written, Cause> {
     };
 
     let has_root = written.root.level.is_some() || !written.root.appenders.is_empty();
-    if !has_root && written.levels.is_empty() {
+    if !has_root && written.named.is_empty() {
         return Err(Cause::NoLoggers);
     }
     Ok(written)
@@ -115,8 +116,9 @@ fn parse(path: &Path, options: &Options) -> Result<Written, Cause> {
 impl Written {
     fn loggers(&self) -> Loggers {
         let root = self.root.level.as_deref().and_then(level_named);
-        let named = self.levels.iter();
-        let named = named.filter_map(|(name, text)| Some((name.clone(), level_named(text)?)));
+        let named = self.named.iter().filter_map(|(name, logger)| {
+            Some((name.clone(), level_named(logger.level.as_deref()?)?))
+        });
         Loggers::of_log4j(root.unwrap_or(Level::Info), &named.collect())
     }
 }

@@ -1,20 +1,19 @@
-//! Where the root logger of a log4j config writes, and which levels each output takes.
+//! Where the root logger and the authorizer of a log4j config write, and which levels each output
+//! takes.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use kraftd_core::controller::security::authorize::AUTHORIZER_LOGGER;
 use kraftd_core::keys::loggers::Level;
 use kraftd_core::types::quote;
 
-use super::formats::{Appender, Written};
+use super::formats::{Appender, Logger, Written};
 use super::{LOG_DIR, level_named};
 use crate::config::jvm::Options;
 
-/// The file of an appender whose own name is unknown, in [`LOG_DIR`].
-const DEFAULT_NAME: &str = "server.log";
-
-/// kraftd's two outputs.
+/// kraftd's outputs.
 #[derive(Debug)]
 pub struct Outputs {
     pub file: Option<PathBuf>,
@@ -22,10 +21,21 @@ pub struct Outputs {
     pub file_threshold: Level,
     /// The most verbose level that stderr takes. Stderr replaces log4j's console appender.
     pub stderr_threshold: Level,
+    pub authorizer: Option<AuthorizerFile>,
     pub unsupported: Vec<Unsupported>,
 }
 
-/// A part of the config that changes the root logger's output, and that kraftd ignores.
+/// The file of the logger `kafka.authorizer.logger`, if it is not that of the root logger.
+#[derive(Debug, PartialEq, Eq)]
+pub struct AuthorizerFile {
+    pub path: PathBuf,
+    /// The most verbose level that the file takes.
+    pub threshold: Level,
+    /// Whether the file of the root logger gets the authorizer's lines too.
+    pub is_additive: bool,
+}
+
+/// A part of the config that changes the output of either logger, and that kraftd ignores.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Unsupported {
     /// The appender of this name is a second file, or sends the lines elsewhere.
@@ -38,7 +48,8 @@ impl fmt::Display for Unsupported {
         match self {
             Self::Appender(name) => write!(
                 f,
-                "The log4j appender {} gets no lines: kraftd writes only to stderr and to one file",
+                "The log4j appender {} gets no lines: kraftd writes only to stderr, to one file \
+                 of the root logger, and to one of the authorizer",
                 quote(name)
             ),
             Self::Filter => f.write_str(
@@ -48,7 +59,7 @@ impl fmt::Display for Unsupported {
     }
 }
 
-/// An appender that gets the events of the root logger.
+/// An appender that gets the events of a logger.
 struct Reached<'a> {
     name: &'a str,
     appender: &'a Appender,
@@ -56,46 +67,93 @@ struct Reached<'a> {
     threshold: Level,
 }
 
+/// Those appenders of one logger that kraftd can stand in for.
+#[derive(Default)]
+struct Destinations {
+    /// The file, and the most verbose level that it takes.
+    file: Option<(PathBuf, Level)>,
+    console_threshold: Option<Level>,
+}
+
 impl Outputs {
     pub(super) fn of(written: &Written, options: &Options) -> Self {
-        let mut reached = reached_appenders(written);
-        let has_other_filter = written.filters.has_other
-            || reached.iter().any(|found| found.appender.filters.has_other);
+        let mut unsupported = Vec::new();
+        let mut destinations_of = |logger, default_name| {
+            let log_dir = options.property(LOG_DIR).map(Path::new);
+            let default_path = log_dir.map(|dir| dir.join(default_name));
+            Destinations::of(logger, written, default_path.as_deref(), &mut unsupported)
+        };
 
-        // Of several files, such as server.log and error.log, take the one with the most lines.
-        reached.retain(|found| found.appender.targets.is_empty());
-        reached.sort_by_key(|found| std::cmp::Reverse(found.threshold));
+        let root = destinations_of(&written.root, "server.log");
+        let (file, file_threshold) = root.file.unzip();
 
-        let mut file = None;
-        let mut console_threshold = None;
-        let mut unsupported = Vec::from_iter(has_other_filter.then_some(Unsupported::Filter));
-        for found in reached {
-            if is_console(found.appender) {
-                console_threshold.get_or_insert(found.threshold);
-            } else if file.is_none()
-                && let Some(path) = path_of(found.appender, options)
-            {
-                file = Some((path, found.threshold));
-            } else {
-                unsupported.push(Unsupported::Appender(found.name.to_owned()));
-            }
-        }
+        let authorizer = written.named.get(AUTHORIZER_LOGGER).and_then(|logger| {
+            let (path, threshold) = destinations_of(logger, "kafka-authorizer.log").file?;
+            let additivity = logger.additivity.as_deref().unwrap_or_default();
+            Some(AuthorizerFile {
+                path,
+                threshold,
+                is_additive: !additivity.trim().eq_ignore_ascii_case("false"),
+            })
+        });
 
-        let (file, file_threshold) = file.unzip();
         Self {
+            // A file has one writer, which also rolls it.
+            authorizer: authorizer.filter(|own| file.as_ref() != Some(&own.path)),
             file,
             file_threshold: file_threshold.unwrap_or(Level::Off),
-            stderr_threshold: console_threshold
+            stderr_threshold: root
+                .console_threshold
                 .unwrap_or_else(|| threshold_of(written.filters.threshold.as_ref())),
             unsupported,
         }
     }
 }
 
-/// The appenders of the root logger, and those to which they pass events, in the config's order.
-fn reached_appenders(written: &Written) -> Vec<Reached<'_>> {
+impl Destinations {
+    /// Chooses among the appenders of `logger`, and adds what kraftd ignores to `unsupported`.
+    fn of(
+        logger: &Logger,
+        written: &Written,
+        default_path: Option<&Path>,
+        unsupported: &mut Vec<Unsupported>,
+    ) -> Self {
+        let mut ignore = |part| {
+            if !unsupported.contains(&part) {
+                unsupported.push(part);
+            }
+        };
+
+        let mut reached = reached_appenders(logger, written);
+        if written.filters.has_other || reached.iter().any(|found| found.appender.filters.has_other)
+        {
+            ignore(Unsupported::Filter);
+        }
+
+        // Of several files, such as server.log and error.log, take the one with the most lines.
+        reached.retain(|found| found.appender.targets.is_empty());
+        reached.sort_by_key(|found| std::cmp::Reverse(found.threshold));
+
+        let mut chosen = Self::default();
+        for found in reached {
+            if is_console(found.appender) {
+                chosen.console_threshold.get_or_insert(found.threshold);
+            } else if chosen.file.is_none()
+                && let Some(path) = path_of(found.appender, default_path)
+            {
+                chosen.file = Some((path, found.threshold));
+            } else {
+                ignore(Unsupported::Appender(found.name.to_owned()));
+            }
+        }
+        chosen
+    }
+}
+
+/// The appenders of `logger`, and those to which they pass events, in the config's order.
+fn reached_appenders<'a>(logger: &'a Logger, written: &'a Written) -> Vec<Reached<'a>> {
     let overall = threshold_of(written.filters.threshold.as_ref());
-    let mut lists = vec![(&written.root.appenders, overall)];
+    let mut lists = vec![(&logger.appenders, overall)];
     let mut seen = BTreeSet::new();
     let mut reached = Vec::new();
 
@@ -135,13 +193,13 @@ fn is_console(appender: &Appender) -> bool {
 }
 
 /// The path of a file appender.
-fn path_of(appender: &Appender, options: &Options) -> Option<PathBuf> {
+fn path_of(appender: &Appender, default_path: Option<&Path>) -> Option<PathBuf> {
     if !appender.kind.to_lowercase().contains("file") {
         return None;
     }
     match &appender.file {
         Some(file) if !file.is_empty() && !file.contains("${") => Some(PathBuf::from(file)),
         // The appender has only a pattern for its names, or a variable that kraftd cannot look up.
-        _ => Some(Path::new(options.property(LOG_DIR)?).join(DEFAULT_NAME)),
+        _ => default_path.map(Path::to_owned),
     }
 }

@@ -18,7 +18,7 @@ use crate::image::{Acl, Acls};
 use crate::types::{ApiError, ErrorCode, OneLine, Principal};
 
 /// The name of the logger for authorization decisions, the same as in Kafka.
-const AUDIT_LOGGER: &str = "kafka.authorizer.logger";
+pub const AUTHORIZER_LOGGER: &str = "kafka.authorizer.logger";
 /// The name or host with which an ACL applies to every principal or every address.
 pub const WILDCARD: &str = "*";
 /// The code of the permission type ALLOW.
@@ -180,13 +180,13 @@ pub fn allows(
     let build_line = || log_line(requester, address, (operation, resource), reason);
     match (reason.allows(), audit) {
         (false, Audit::AllowedAndDenied) => {
-            tracing::info!(target: AUDIT_LOGGER, "{}", build_line())
+            tracing::info!(target: AUTHORIZER_LOGGER, "{}", build_line())
         }
         (true, Audit::AllowedAndDenied | Audit::AllowedOnly) => {
-            tracing::debug!(target: AUDIT_LOGGER, "{}", build_line())
+            tracing::debug!(target: AUTHORIZER_LOGGER, "{}", build_line())
         }
         (_, Audit::AllowedOnly | Audit::Nothing) => {
-            tracing::trace!(target: AUDIT_LOGGER, "{}", build_line())
+            tracing::trace!(target: AUTHORIZER_LOGGER, "{}", build_line())
         }
     }
     reason.allows()

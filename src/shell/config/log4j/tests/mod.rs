@@ -177,6 +177,43 @@ fn other_outputs_and_filters_of_the_root_logger_are_named() {
 }
 
 #[test]
+fn authorizer_has_the_file_of_its_appender_in_each_format() {
+    let of_log4j_1 = "log4j.appender.own=org.apache.log4j.DailyRollingFileAppender
+        log4j.appender.own.File=${kafka.logs.dir}/denied.log
+        log4j.logger.kafka.authorizer.logger=INFO, own
+        log4j.additivity.kafka.authorizer.logger=false";
+    let of_log4j_2 = "appender.c.type=RollingFile
+        appender.c.name=own
+        appender.c.fileName=${sys:kafka.logs.dir}/denied.log
+        logger.a.name=kafka.authorizer.logger
+        logger.a.appenderRef.c.ref=own
+        logger.a.additivity=false";
+    let appender = r#"- {name: own, fileName: "${sys:kafka.logs.dir}/denied.log"}"#;
+    let logger = "{name: kafka.authorizer.logger, additivity: false, AppenderRef: {ref: own}}";
+    let yaml = YAML
+        .replace("RollingFile:", &format!("RollingFile:\n      {appender}"))
+        .replace("{name: org.apache.kafka.raft, level: DEBUG}", logger);
+
+    for (name, text) in [
+        ("a.properties", format!("{LOG4J_1}{of_log4j_1}")),
+        ("b.properties", format!("{LOG4J_2}{of_log4j_2}")),
+        ("c.yaml", yaml),
+    ] {
+        let file_after = |old, new| {
+            let outputs = read_file(name, &text.replace(old, new)).unwrap().outputs;
+            assert_eq!(outputs.file, Some("/logs/server.log".into()), "{name}");
+            let file = outputs.authorizer?;
+            Some((file.path, file.is_additive))
+        };
+        let own = |is_additive| Some(("/logs/denied.log".into(), is_additive));
+
+        assert_eq!(file_after("", ""), own(false), "{name}");
+        assert_eq!(file_after("additivity", "other"), own(true), "{name}");
+        assert_eq!(file_after("denied.log", "server.log"), None, "{name}");
+    }
+}
+
+#[test]
 fn class_path_decides_between_the_options_of_both_versions() {
     let both = "-Dlog4j2.configurationFile=new -Dlog4j.configuration=old";
     for (options, expected) in [
