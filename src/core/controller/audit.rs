@@ -1,4 +1,4 @@
-//! The lines of the logger `kraftd.audit`: who changed what.
+//! Who changed what: the lines of the logger `kraftd.audit`, and which requests get audit records.
 //!
 //! An audit line is derived from the records that a request writes, not from the request itself. So
 //! every API is covered, and a request that writes nothing has no line.
@@ -6,11 +6,13 @@
 use core::net::IpAddr;
 use std::fmt::{self, Display, Write as _};
 
+use super::safeguards::SafeguardPolicy;
 use super::security::authorize::{
     operation_name, pattern_type_name, permission_name, resource_type_name,
 };
 use super::topics::leftovers;
 use super::view::Context;
+use super::{Request, Settings};
 use crate::controller::configs::own::PLACEHOLDER_BROKER;
 use crate::image::{Acl, ConfigResource, Image, QuotaEntity, TopicRef};
 use crate::keys;
@@ -39,6 +41,36 @@ const REDACTED: &str = "[redacted]";
 #[must_use]
 pub fn is_enabled() -> bool {
     tracing::enabled!(target: AUDIT_LOG_TARGET, tracing::Level::INFO)
+}
+
+/// Whether the `records` of a request get an audit record. `image` is the metadata before them.
+#[must_use]
+pub fn is_recorded(records: &[VersionedRecord], image: &Image, settings: &Settings) -> bool {
+    // An audit record is a NoOpRecord, which an old metadata.version does not support.
+    let metadata_version = image.features().metadata_version();
+    if !metadata_version.is_some_and(MetadataVersion::supports_no_op) {
+        return false;
+    }
+
+    // Each change of the config itself is recorded, whatever its old and new values are.
+    let is_switch = |versioned: &VersionedRecord| {
+        matches!(&versioned.record, Record::Config(config)
+            if config.resource_type == keys::BROKER && config.name == keys::AUDIT_RECORDS)
+    };
+    SafeguardPolicy::resolve(image, settings).has_audit_records() || records.iter().any(is_switch)
+}
+
+/// Whether `request` may get an audit line or an audit record, so that its origin must be kept.
+#[must_use]
+pub fn needs_origin(request: &Request, image: &Image, settings: &Settings) -> bool {
+    let may_be_switch = matches!(
+        request,
+        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_)
+    );
+    request.is_administrative()
+        && (may_be_switch
+            || is_enabled()
+            || SafeguardPolicy::resolve(image, settings).has_audit_records())
 }
 
 /// The sender of an administrative request, and the name of its API.

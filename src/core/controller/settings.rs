@@ -67,7 +67,7 @@ pub struct Settings {
     /// The policies for new topics (`kraftd.create.topic.policy.*`) and for config changes
     /// (`kraftd.alter.config.policy.*`).
     pub policies: policies::Policies,
-    /// Whether the metadata log records who sent each admin request (`kraftd.audit.records`).
+    /// Whether the static config turns `kraftd.audit.records` on, which no dynamic config can undo.
     pub has_audit_records: bool,
     /// Whether snapshots may drop unknown tagged fields (`kraftd.accept.unknown.fields`).
     pub accepts_unknown_fields: bool,
@@ -149,7 +149,7 @@ impl Settings {
             },
             authorizer: None,
             policies: policies::Policies::default(),
-            has_audit_records: properties.is_true("kraftd.audit.records"),
+            has_audit_records: properties.is_true(keys::AUDIT_RECORDS),
             accepts_unknown_fields: properties.is_true(keys::ACCEPT_UNKNOWN_FIELDS),
             propagation_wait_ms: properties.number("kraftd.broker.propagation.wait.ms"),
             log_comparison_ms: properties

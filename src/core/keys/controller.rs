@@ -35,6 +35,7 @@ pub const DEMOTED: &str = "kraftd.demoted.brokers";
 pub const PROTECTED_TOPICS: &str = "kraftd.protected.topics";
 pub const PARTITIONS_MAX: &str = "kraftd.max.partitions";
 pub const BROKER_PARTITIONS_MAX: &str = "kraftd.max.broker.partitions";
+pub const AUDIT_RECORDS: &str = "kraftd.audit.records";
 
 const PROTOCOL_MAP: &str =
     "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT";
@@ -253,8 +254,9 @@ pub(super) const KEYS: &[Key] = &[
             0: off"),
     key(ACCEPT_UNKNOWN_FIELDS, Boolean, "false")
         .about("Run on a log with tagged fields of a fork of Kafka, and drop them in snapshots"),
-    key("kraftd.audit.records", Boolean, "false")
-        .about("Record who made each admin change, and how, in the metadata log"),
+    key(AUDIT_RECORDS, Boolean, "false").cluster_wide()
+        .about("Record who made each admin change in the metadata log; a static `true` cannot be \
+            overridden"),
     unset("kraftd.create.topic.policy.max.partitions", Int).min(1)
         .about("Maximum partitions of a new topic"),
     unset("kraftd.create.topic.policy.replication.factor.min", Int).range(1, 32_767)

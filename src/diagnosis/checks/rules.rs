@@ -7,7 +7,7 @@ use kraftd_core::controller::partitions::rules::ElectionRules;
 use kraftd_core::controller::safeguards::{self, BrokerList, SafeguardPolicy};
 use kraftd_core::image::Broker;
 use kraftd_core::keys::{
-    BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
+    AUDIT_RECORDS, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
     CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION, TRUSTED_DISKS,
 };
 use kraftd_core::types::format::{examples, form, list, number};
@@ -269,8 +269,11 @@ fn ignored_by_java_finding(subject: &Subject<'_>) -> Option<Finding> {
     let keys = Vec::from_iter(
         own::LEADER_ENFORCED_CONFIGS
             .into_iter()
-            .filter(|key| subject.safeguard_config(key).is_some())
-            .filter(|key| *key != SICK_ACTION || subject.has_sick_broker_failover()),
+            .filter(|key| match *key {
+                AUDIT_RECORDS => subject.safeguard_policy().has_audit_records(),
+                SICK_ACTION => subject.has_sick_broker_failover(),
+                _ => subject.safeguard_config(key).is_some(),
+            }),
     );
     let java_voters = &subject.quorum().java_voters;
 

@@ -363,7 +363,7 @@ checks! {
         PartitionLimit "partition-limit" Safeguards [Log Leader];
         /// A pattern of `kraftd.protected.topics` matches no topic.
         ProtectionUnused "protection-unused" Safeguards [Log Leader];
-        /// A protection is configured, but a voter is a Java controller.
+        /// A protection or the audit is configured, but a voter is a Java controller.
         IgnoredByJava "ignored-by-java" Safeguards [Log Voters];
         /// The controller reaches no listener of a broker, so it cannot detect a crash.
         CrashDetectionBlind "crash-detection-blind" Safeguards [Log Leader];

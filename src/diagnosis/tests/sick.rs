@@ -1,7 +1,7 @@
 //! Sick brokers in `status` and `can-stop`, and the watch beside Java's controllers.
 
 use kraftd_core::controller::safeguards::{ExternalBrokerMonitor, OffsetQueryResult};
-use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
+use kraftd_core::keys::{AUDIT_RECORDS, SICK_ACTION, SICK_BROKERS};
 use kraftd_core::types::Illness::{self, Hung, Lagging, Outdated, Unknown, Unreachable};
 use kraftd_core::types::log_end::{LogAnswer, LogEnd, QueriedPartition, QueryFailure, Wanted};
 use kraftd_core::types::{Diagnosis, Instant};
@@ -162,6 +162,16 @@ fn stop_is_no_cure_if_the_other_replicas_may_lack_messages() {
                 .to_string()
                 .contains("Stop broker")
         );
+    }
+}
+
+#[test]
+fn java_voter_is_reported_while_audit_records_are_on() {
+    let mut cluster = three();
+    cluster.facts.quorum.java_voters.push(NodeId(11));
+    for is_on in [true, false] {
+        cluster.set(configs::BROKER, "", AUDIT_RECORDS, &is_on.to_string());
+        assert_eq!(cluster.checks().contains(&"ignored-by-java"), is_on);
     }
 }
 

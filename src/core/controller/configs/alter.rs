@@ -7,6 +7,7 @@ use indexmap::IndexMap;
 
 use super::dynamic::{Level, why_ignored};
 use super::{client_metrics, group, places, releases, topic};
+use crate::controller::safeguards::is_true;
 use crate::controller::security::authorize::{Operation, Resource, authorization_error};
 use crate::controller::topics::protection::is_internal;
 use crate::controller::topics::topic_names;
@@ -15,7 +16,7 @@ use crate::controller::{
     invalid_request, levels, policy_violation,
 };
 use crate::image::{ConfigMap, ConfigResource, Image, configs};
-use crate::keys::{self, MIN_ISR, Mode, split_list};
+use crate::keys::{self, AUDIT_RECORDS, MIN_ISR, Mode, split_list};
 use crate::records::{ClearElrRecord, Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode, NodeId};
 
@@ -363,6 +364,18 @@ fn check_broker_config_change(
             Level::Node
         };
         check_kraftd_config(key, value, level)?;
+    }
+
+    // The value would have no effect, but the history would show that the audit was turned off.
+    if key == AUDIT_RECORDS
+        && view.settings.has_audit_records
+        && value.is_some_and(|value| !is_true(value))
+    {
+        return Err(invalid_config(format!(
+            "{AUDIT_RECORDS} cannot be turned off, because the static config of controller {} \
+             turns it on.",
+            view.settings.node_id
+        )));
     }
 
     if key == CORDONED_LOG_DIRS {

@@ -10,12 +10,14 @@ use super::topic::Layers;
 use crate::controller::Settings;
 use crate::image::Image;
 use crate::keys::{
-    BROKER_PARTITIONS_MAX, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION,
+    AUDIT_RECORDS, BROKER_PARTITIONS_MAX, DEMOTED, LEADERSHIP, PARTITIONS_MAX, PROTECTED_TOPICS,
+    SICK_ACTION,
 };
 
 /// The configs that are enforced only while the active controller is kraftd. They have no effect
 /// while a Java controller leads.
-pub const LEADER_ENFORCED_CONFIGS: [&str; 5] = [
+pub const LEADER_ENFORCED_CONFIGS: [&str; 6] = [
+    AUDIT_RECORDS,
     DEMOTED,
     PROTECTED_TOPICS,
     PARTITIONS_MAX,

@@ -114,6 +114,7 @@ pub use held_brokers::HeldBrokers;
 pub use log_comparison::ComparisonCounts;
 pub(super) use log_comparison::gate::{ComparisonGate, DeferredElection};
 pub(super) use log_comparison::waiting_election::PendingClaim;
+pub(super) use policy::is_true;
 pub use policy::{BrokerList, SafeguardPolicy, SickBrokerAction, StaticConfigSource};
 pub(super) use replaced_disks::{DirectoryRefusal, ReplacedDiskRule};
 pub(super) use shutdown_guard::ShutdownDecision;

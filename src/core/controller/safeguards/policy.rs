@@ -10,8 +10,8 @@ use crate::controller::settings::DEFAULT_LOG_COMPARISON_MS;
 use crate::controller::{Settings, View};
 use crate::image::Image;
 use crate::keys::{
-    COMPARE_MS, CRASH_DETECTION, DEMOTED, DISK_WARN, PRODUCERS_WARN, PROTECTIONS, SHUTDOWN_GUARD,
-    SICK_ACTION, SICK_BROKERS, TRUSTED_DISKS,
+    self, AUDIT_RECORDS, COMPARE_MS, CRASH_DETECTION, DEMOTED, DISK_WARN, PRODUCERS_WARN,
+    PROTECTIONS, SHUTDOWN_GUARD, SICK_ACTION, SICK_BROKERS, TRUSTED_DISKS,
 };
 use crate::types::NodeId;
 
@@ -27,6 +27,11 @@ pub trait StaticConfigSource {
     fn compare_ms(&self) -> u64 {
         DEFAULT_LOG_COMPARISON_MS
     }
+
+    /// Whether the static config turns `kraftd.audit.records` on.
+    fn pins_audit_records(&self) -> bool {
+        self.value(AUDIT_RECORDS).is_some_and(is_true)
+    }
 }
 
 impl StaticConfigSource for Settings {
@@ -41,6 +46,15 @@ impl StaticConfigSource for Settings {
     fn compare_ms(&self) -> u64 {
         self.log_comparison_ms
     }
+
+    fn pins_audit_records(&self) -> bool {
+        self.has_audit_records
+    }
+}
+
+/// Reads a boolean config. It trims what Java's `String.trim` does, like our validation.
+pub(in crate::controller) fn is_true(value: &str) -> bool {
+    keys::trim(value).eq_ignore_ascii_case("true")
 }
 
 /// The effective configs of the safeguards. Each method looks its config up when it is called,
@@ -88,9 +102,13 @@ impl<'a> SafeguardPolicy<'a> {
     }
 
     fn boolean(self, key: &str) -> Option<bool> {
-        // This trims what Java's `String.trim` does, like our validation of the config.
-        let text = self.value(key)?.trim_matches(|letter| letter <= ' ');
-        Some(text.eq_ignore_ascii_case("true"))
+        self.value(key).map(is_true)
+    }
+
+    /// The effective `kraftd.audit.records`. Unlike other configs, a static `true` wins, so that no
+    /// administrator of the cluster can change it unrecorded.
+    pub fn has_audit_records(self) -> bool {
+        self.static_config.pins_audit_records() || self.dynamic(AUDIT_RECORDS).is_some_and(is_true)
     }
 
     /// The value of `kraftd.protections.enable`: whether the safeguards that change a leader, an

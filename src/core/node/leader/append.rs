@@ -6,7 +6,7 @@ use super::error_text;
 use super::leading::LeaderStage;
 use super::writer::Writer;
 use crate::controller;
-use crate::controller::audit::{ChangeSummary, RequestOrigin, is_enabled};
+use crate::controller::audit::{ChangeSummary, RequestOrigin, is_enabled, is_recorded};
 use crate::image::ScanPosition;
 use crate::image::gap::{self, EpochBump};
 use crate::node::core::Node;
@@ -14,7 +14,6 @@ use crate::node::interface::Effect;
 use crate::node::ports::hand_over_prober;
 use crate::raft::Input;
 use crate::records::VersionedRecord;
-use crate::types::features::MetadataVersion;
 use crate::types::{ApiError, Epoch, Now, Offset};
 
 impl Node {
@@ -170,11 +169,9 @@ impl Node {
             return self.check_still_leader();
         }
 
-        // An audit record is a NoOpRecord, which an old metadata.version does not support.
         let working = self.metadata.working();
-        let metadata_version = working.image().features().metadata_version();
-        let has_audit_records = self.settings.has_audit_records
-            && metadata_version.is_some_and(MetadataVersion::supports_no_op);
+        let has_audit_records =
+            origin.is_some() && is_recorded(&records, working.image(), &self.settings);
         let encode_audit_record = |count| match origin {
             Some(origin) if has_audit_records => encode(&origin.audit_record(count)).map(Some),
             _ => Ok(None),

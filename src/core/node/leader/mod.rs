@@ -18,7 +18,7 @@ use super::core::Node;
 use super::interface::{Effect, RequestMeta};
 use super::ports::send_probes;
 use super::register::RegistrationRoute;
-use crate::controller::audit::{ChangeSummary, RequestOrigin, is_enabled};
+use crate::controller::audit::{ChangeSummary, RequestOrigin, needs_origin};
 use crate::controller::brokers::late_brokers::LivenessProbe;
 use crate::controller::brokers::signs;
 use crate::controller::safeguards::{CrashSignal, PortProber};
@@ -287,8 +287,7 @@ impl Node {
         // The handler consumes the request and changes the soft state. So first save what is needed
         // to roll that state back, and the request's origin for the audit log.
         let rollback = self.with_soft_state(now, |_, soft| soft.rollback_for_request(&request));
-        let is_audited =
-            request.is_administrative() && (self.settings.has_audit_records || is_enabled());
+        let is_audited = needs_origin(&request, self.metadata.working().image(), &self.settings);
         let origin = is_audited.then(|| RequestOrigin::new(&meta.context, request.name()));
 
         let Decision {

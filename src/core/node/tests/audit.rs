@@ -98,6 +98,48 @@ fn change_is_logged_at_its_commit_and_adds_no_record_by_default() {
 }
 
 #[test]
+fn each_switch_is_recorded_and_a_static_true_wins() {
+    let switch = |node: &str, value: Option<&str>| {
+        let record = ConfigRecord {
+            resource_type: 4,
+            resource_name: node.to_owned(),
+            name: crate::keys::AUDIT_RECORDS.to_owned(),
+            value: value.map(str::to_owned),
+            ..ConfigRecord::default()
+        };
+        Record::Config(record).at(0)
+    };
+
+    for is_static in [false, true] {
+        let (mut bench, _) = Bench::with_broker();
+        bench.node.settings.has_audit_records = is_static;
+        let own_id = bench.node.settings.node_id.to_string();
+        let steps = [
+            ("", Some("false"), false),
+            ("", Some(" TRUE"), true),
+            (&own_id, Some("false"), false),
+            // Only a Java controller stores an invalid value.
+            (&own_id, Some("maybe"), true),
+            ("", None, false),
+            ("2147483647", Some("true"), true),
+            ("2147483647", None, false),
+        ];
+
+        for (step, (node, value, is_on)) in steps.into_iter().enumerate() {
+            let batches = bench.log.len();
+            bench.administer(vec![switch(node, value)], true).unwrap();
+            assert_eq!(bench.counts_since(batches).concat(), [(0, 1)], "{step}");
+
+            let batches = bench.log.len();
+            bench.submit_create(&format!("topic-{step}"), 1);
+            bench.settle();
+            let is_recorded = !bench.counts_since(batches).concat().is_empty();
+            assert_eq!(is_recorded, is_on || is_static, "{step}");
+        }
+    }
+}
+
+#[test]
 fn uncommitted_change_has_an_unknown_outcome_after_lost_leadership() {
     let (mut bench, _) = Bench::with_broker();
     let lines = lines(|| {
