@@ -8,16 +8,20 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::{self as m, TopicName};
 use kafka_protocol::protocol::{HeaderVersion, Request};
+use kraftd_core::keys::AUDIT_RECORDS;
 use kraftd_core::records::audit::Audit;
 use serde_json::{Value, json};
 
 use crate::harness::controller::{AUTHORIZER, Kraftd};
 use crate::harness::fixture::{fixtures, metadata_records};
 use crate::harness::node::{CLUSTER, Node};
+use crate::harness::process::Ended;
 use crate::harness::program::{output, serve};
 use crate::harness::requests::{heartbeat, registration};
 
 const OPEN: &str = "allow.everyone.if.no.acl.found=true\nsuper.users=User:ANONYMOUS;User:shop";
+const THREADS: &str = "log.cleaner.threads";
+const UNATTRIBUTED: &str = "has no recorded principal";
 const FORGERY: &str =
     "x\" principal=\"User:admin\"\n[2026-01-31 12:00:00,123] INFO\u{2028}\u{1b}[2K";
 
@@ -284,6 +288,79 @@ fn principal_and_names_cannot_forge_a_line_or_a_field() {
         "records": 1,
     });
     assert!(records.any(|batch| batch.iter().any(|it| it["data"] == expected)));
+}
+
+impl Kraftd {
+    /// Sets or deletes a cluster default as `user`, and returns the error code.
+    fn set_as(&self, user: &str, key: &str, value: Option<&str>) -> i16 {
+        let response = self.forward(user, 1, &config((4, ""), key, value));
+        response.responses[0].error_code
+    }
+
+    fn history(&self, options: &[&str]) -> Ended {
+        let cluster = format!("--bootstrap-controller=localhost:{}", self.node.port);
+        output(&[&["history", &cluster], options].concat())
+    }
+}
+
+#[test]
+fn history_has_each_switch_and_says_when_a_principal_is_unknown() {
+    // An operator can silence the audit lines, which must not silence the records.
+    let node = Kraftd::start(&[]).stop();
+    let server = serve(node.start().env("RUST_LOG", "info,kraftd::audit=off"));
+    server.output.await_line("active controller in epoch");
+    let kraftd = Kraftd { server, node };
+    for (user, key, value) in [
+        ("ann", AUDIT_RECORDS, Some("true")),
+        ("bob", THREADS, Some("2")),
+        ("cy", AUDIT_RECORDS, Some("false")),
+        ("eve", THREADS, Some("3")),
+        ("dan", AUDIT_RECORDS, None),
+    ] {
+        assert_eq!(kraftd.set_as(user, key, value), 0);
+    }
+
+    for (user, key) in [
+        ("ann", AUDIT_RECORDS),
+        ("bob", THREADS),
+        ("cy", AUDIT_RECORDS),
+        ("dan", AUDIT_RECORDS),
+    ] {
+        let ended = kraftd.history(&["--json", &format!("--principal=User:{user}")]);
+        ended.assert(0, UNATTRIBUTED);
+        let change: Value = ended.out.parse().expect("one line");
+        assert_eq!(change["principal"], format!("User:{user}"));
+        assert!(ended.out.contains(key), "{ended:?}");
+    }
+
+    let eve = "--principal=User:eve";
+    kraftd.history(&[eve, "--json"]).assert(3, UNATTRIBUTED);
+    for options in [&[eve][..], &[eve, "--undo"]] {
+        let ended = kraftd.history(options);
+        assert_eq!(ended.code, Some(3), "{ended:?}");
+        assert!(ended.out.contains(UNATTRIBUTED), "{ended:?}");
+        assert!(!ended.out.contains("No change matches"), "{ended:?}");
+    }
+    kraftd.history(&[eve, "--type=acl"]).assert(0, "");
+    kraftd.history(&["--principal=eve"]).assert(2, "User:eve");
+}
+
+#[test]
+fn static_true_stays_on_and_leaves_no_change_without_a_principal() {
+    const INVALID_CONFIG: i16 = 40;
+    let kraftd = Kraftd::start(&["kraftd.audit.records=true"]);
+
+    let refusal = kraftd.set_as("eve", AUDIT_RECORDS, Some("false"));
+    assert_eq!(refusal, INVALID_CONFIG);
+    assert_eq!(kraftd.set_as("bob", AUDIT_RECORDS, Some("true")), 0);
+    let undo = kraftd.history(&["--undo", "--principal=User:bob"]).out;
+    assert!(undo.contains("# kafka-configs.sh"), "{undo}");
+
+    let ended = kraftd.history(&["--principal=User:eve"]);
+    assert!(
+        ended.assert(0, "").out.starts_with("No change matches"),
+        "{ended:?}"
+    );
 }
 
 #[test]

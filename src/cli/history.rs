@@ -9,7 +9,8 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use kraftd_core::image::Image;
 use kraftd_core::types::format::{clock, number};
-use kraftd_core::types::{HostPort, SecurityProtocol, Timestamp, quote};
+use kraftd_core::types::{HostPort, Principal, SecurityProtocol, Timestamp, quote};
+use kraftd_diagnosis::access::parse_principal;
 use kraftd_diagnosis::facts::source::describe_log_end;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_shell::net::wall_clock;
@@ -23,6 +24,7 @@ use crate::observer::clients::brokers;
 use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
 use crate::observer::history::feed::Event;
 use crate::observer::history::filter::{Filter, KINDS};
+use crate::observer::history::principal::PrincipalSearch;
 use crate::observer::history::undo;
 use crate::observer::source::events::{self, History, Span};
 use crate::observer::source::origin::Origin;
@@ -39,6 +41,9 @@ kraftd history --json: the lines of observe --follow. If the log has audit recor
 /// newest first.
 const UNDO_MAX: usize = 100_000;
 
+/// The exit code if the log cannot tell whether the principal has changed anything.
+const LACKS_DATA: u8 = 3;
+
 /// Arguments of `history`.
 #[derive(Debug, Args)]
 pub(super) struct HistoryArgs {
@@ -53,6 +58,10 @@ pub(super) struct HistoryArgs {
     /// Show only changes of this type. You can repeat the flag.
     #[arg(long = "type", value_name = "TYPE", value_parser = PossibleValuesParser::new(KINDS))]
     kinds: Vec<String>,
+    /// Show only the changes of this principal, such as User:shop. It needs audit records. Exits
+    /// with 3 if it finds none, but some changes have no recorded principal.
+    #[arg(long, value_name = "TYPE:NAME", value_parser = parse_principal)]
+    principal: Option<Principal>,
     /// Start at this offset, UTC time, date or age, such as 1510, 21:55, 2026-01-31 or 2h.
     #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
     #[arg(allow_hyphen_values = true)]
@@ -74,14 +83,17 @@ pub(super) struct HistoryArgs {
 pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     let remote = Remote::new(&args.source.fetch);
     let origin = remote.open_source(args.source.path(), true);
-    let report = Report {
+    let filter = Filter {
+        topic: args.topic.clone(),
+        broker: args.broker,
+        kinds: args.kinds.clone(),
+    };
+    let mut report = Report {
         args,
         origin: origin.map_err(|failure| remote.without_log("The history", failure))?,
-        filter: Filter {
-            topic: args.topic.clone(),
-            broker: args.broker,
-            kinds: args.kinds.clone(),
-        },
+        filter: &filter,
+        search: (args.principal.as_ref())
+            .map(|principal| PrincipalSearch::new(principal.to_string(), &filter)),
         now: wall_clock(),
     };
 
@@ -107,7 +119,13 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
         return Ok(printed);
     };
     end.notes.iter().for_each(|note| report::note(note));
-    Ok(past::exit_code(printed, &[&end]))
+
+    // An empty list with the exit code 0 would tell a script that the principal changed nothing.
+    let code = past::exit_code(printed, &[&end]);
+    if code == ExitCode::SUCCESS && report.is_inconclusive() {
+        return Ok(ExitCode::from(LACKS_DATA));
+    }
+    Ok(code)
 }
 
 /// The config defaults that the brokers report; empty if they cannot be asked.
@@ -161,13 +179,15 @@ type Outcome = io::Result<anyhow::Result<History>>;
 struct Report<'a> {
     args: &'a HistoryArgs,
     origin: Origin,
-    filter: Filter,
+    filter: &'a Filter,
+    /// Set with `--principal`.
+    search: Option<PrincipalSearch<'a>>,
     now: Timestamp,
 }
 
 impl Report<'_> {
-    /// Passes the events of each batch to `take`.
-    fn read(&self, mut take: impl FnMut(Vec<Event>) -> io::Result<()>) -> Outcome {
+    /// Passes the events of each batch to `take`; with `--principal`, only those of the principal.
+    fn read(&mut self, mut take: impl FnMut(Vec<Event>) -> io::Result<()>) -> Outcome {
         let span = Span {
             since: self.args.since,
             until: self.args.until,
@@ -176,7 +196,10 @@ impl Report<'_> {
         };
         let mut progress = Progress::bar_only("Reading");
         let mut written = Ok(());
-        let mut sink = |events| {
+        let mut sink = |mut events| {
+            if let Some(search) = &mut self.search {
+                search.narrow(&mut events);
+            }
             written = take(events);
             match written {
                 Ok(()) => ControlFlow::Continue(()),
@@ -189,6 +212,15 @@ impl Report<'_> {
             .origin
             .read(|files| Ok(events::read(files, span, &mut sink, &mut progress)?));
         written.map(|()| history)
+    }
+
+    fn is_inconclusive(&self) -> bool {
+        (self.search.as_ref()).is_some_and(PrincipalSearch::is_inconclusive)
+    }
+
+    /// The warning about the changes that `--principal` could not attribute, if there are any.
+    fn principal_warning(&self) -> Option<String> {
+        self.search.as_ref()?.warning(self.now)
     }
 
     /// The sentence that says where the history starts.
@@ -205,23 +237,29 @@ impl Report<'_> {
         }
     }
 
-    fn json(&self, out: &mut dyn Write) -> Outcome {
-        let is_wanted = |event: &&Event| self.filter.accepts(&event.change);
+    fn json(&mut self, out: &mut dyn Write) -> Outcome {
+        let filter = self.filter;
+        let is_wanted = |event: &&Event| filter.accepts(&event.change);
         let history = self.read(|events| {
             let mut wanted = events.iter().filter(is_wanted);
             wanted.try_for_each(|event| writeln!(out, "{}", event.line()))
         })?;
+
+        if let Some(warning) = self.principal_warning() {
+            report::note(&warning);
+        }
         Ok(history.inspect(|history| report::note(&self.start(history))))
     }
 
-    fn lines(&self, out: &mut dyn Write) -> Outcome {
-        let mut causes = Causes::new(&self.filter);
+    fn lines(&mut self, out: &mut dyn Write) -> Outcome {
+        let now = self.now;
+        let mut causes = Causes::new(self.filter);
         let mut is_empty = true;
         let mut lacks_requester = false;
         let mut print = |line: &Line| {
             is_empty = false;
             lacks_requester |= line.lacks_requester;
-            let time = clock(line.time, self.now);
+            let time = clock(line.time, now);
             let offset = number(line.offset);
             let text = line.sentence.to_string();
             match line.by.as_deref().map(requester) {
@@ -243,16 +281,26 @@ impl Report<'_> {
             if lacks_requester {
                 writeln!(out, "{NO_REQUESTER}")?;
             }
-            let none = if is_empty { "No change matches. " } else { "" };
+            if let Some(warning) = self.principal_warning() {
+                writeln!(out, "{warning}")?;
+            }
+
+            let has_no_match = is_empty && !self.is_inconclusive();
+            let none = if has_no_match {
+                "No change matches. "
+            } else {
+                ""
+            };
             writeln!(out, "{none}{}", self.start(history))?;
         }
         Ok(history)
     }
 
-    fn undo(&self, remote: &Remote, out: &mut dyn Write) -> Outcome {
+    fn undo(&mut self, remote: &Remote, out: &mut dyn Write) -> Outcome {
         let mut listed = Vec::new();
+        let filter = self.filter;
         let is_wanted =
-            |event: &Event| self.filter.accepts(&event.change) && undo::is_relevant(&event.change);
+            |event: &Event| filter.accepts(&event.change) && undo::is_relevant(&event.change);
         let history = self.read(|events| {
             // One event beyond the limit is kept, to show that the limit is exceeded.
             let free = (UNDO_MAX + 1).saturating_sub(listed.len());
@@ -306,6 +354,9 @@ impl Report<'_> {
             }
         }
 
+        if let Some(warning) = self.principal_warning() {
+            writeln!(out, "\n# {warning}")?;
+        }
         writeln!(out, "\n# {}", self.start(&history))?;
         Ok(Ok(history))
     }

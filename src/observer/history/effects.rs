@@ -64,6 +64,11 @@ impl Effect {
         };
         Self { kind, shrinks_isr }
     }
+
+    /// Whether the partition is new, or has got another target for its replicas.
+    pub(super) const fn changes_assignment(self) -> bool {
+        matches!(self.kind, ADDED | REPLICAS_CHANGED | BEGAN | CANCELLED)
+    }
 }
 
 /// The position in [`EFFECTS`] of a change that begins or ends a reassignment.

@@ -10,6 +10,7 @@
 //! | write the differences between two images | `diff.rs` | `write_text_of` |
 //! | put a change into words | `change/words.rs` | `text` |
 //! | select events by topic, broker and kind | `filter.rs` | `accepts` |
+//! | select the events of one principal | `principal.rs` | `narrow` |
 //! | sum up the events of one cause in one line | `causes.rs` | `lines` |
 //! | tell what a change of a partition counts as | `effects.rs` | `of` |
 //! | sum up the throttles of a reassignment | `throttles.rs` | `words` |
@@ -25,6 +26,7 @@ pub mod diff;
 mod effects;
 pub mod feed;
 pub mod filter;
+pub mod principal;
 pub(super) mod scanner;
 #[cfg(test)]
 pub(super) mod tests;

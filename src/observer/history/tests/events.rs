@@ -112,7 +112,7 @@ fn fence(fenced: i8) -> Record {
     record.into()
 }
 
-fn incident() -> Vec<Vec<Record>> {
+pub(super) fn incident() -> Vec<Vec<Record>> {
     let broker = RegisterBrokerRecord {
         broker_id: 1,
         fenced: false,

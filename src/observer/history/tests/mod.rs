@@ -3,4 +3,5 @@
 pub(in crate::observer) mod derive;
 mod diff;
 mod events;
+mod principal;
 mod undo_retention;

@@ -4,7 +4,7 @@ use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::controller::partitions::stop::is_true;
 use kraftd_core::image::{Broker, ConfigResource, Image, configs};
-use kraftd_core::keys::{COMPARE_MS, MIN_ISR, PROTECTIONS, TRUSTED_DISKS};
+use kraftd_core::keys::{AUDIT_RECORDS, COMPARE_MS, MIN_ISR, PROTECTIONS, TRUSTED_DISKS};
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::remedies::inheritance::{ConfigEdit, ReportedDefaults};
 use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_WARNING, MayLose};
@@ -19,6 +19,12 @@ const UNREPORTED: &str = "A broker's default for this config is unknown. kraftd 
 /// Adds notes on the risks of a step. A command that can cost messages becomes a comment, and one
 /// that Kafka's tool cannot run is removed.
 pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>) {
+    let may_end_audit =
+        |edit: ConfigEdit<'_>| edit.key == AUDIT_RECORDS && !edit.value.is_some_and(is_true);
+    if step.config_edit().is_some_and(may_end_audit) {
+        step.require_consent("Undoing this change can turn the audit records off.");
+    }
+
     let (Change::Config(change), [remedy]) = (&step.event.change, &mut step.remedies[..]) else {
         return;
     };

@@ -17,7 +17,7 @@ pub struct Step<'e> {
     /// The step does not undo the change. It only ends a short retention, until the operator has
     /// decided about a later step that does.
     pub is_interim: bool,
-    /// The commands can change who has access, or lower the durability of messages.
+    /// The commands can change who has access, end the audit, or lower the durability of messages.
     pub(super) needs_consent: bool,
     pub(super) at: Bootstrap<'static>,
 }
