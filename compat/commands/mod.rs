@@ -1,5 +1,6 @@
 //! The commands of Kafka and of kraftd on running clusters.
 
+mod audit;
 mod client_view;
 mod first_run;
 mod history;

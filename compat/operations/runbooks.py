@@ -17,8 +17,8 @@ from harness import CLUSTER_ID, KAFKA, ROOT, TARGET, Client, blocks, configure, 
 from harness import broker_defaults, run, sh, start, stop, until
 
 # deployments.py runs those of install.md, and the tests in Rust the others.
-ELSEWHERE = "install.md", "power-cut.md", "inherited-configs.md", "inspect.md", "new-cluster.md"
-ELSEWHERE += ("rotation.md",)
+ELSEWHERE = ("install.md", "power-cut.md", "inherited-configs.md", "inspect.md", "new-cluster.md",
+             "rotation.md", "audit.md", "scheduled-backups.md")
 PAGES = [page for page in (ROOT / "docs/guide").glob("*.md") if page.name not in ELSEWHERE]
 BLOCKS = {key: block for page in PAGES for key, block in blocks(page).items()}
 RELEASE = KAFKA.rsplit(".", 1)[0]
