@@ -12,7 +12,7 @@ use super::REASSIGN;
 use super::cluster::builder;
 use super::guard;
 use super::status::eventually;
-use crate::harness::{Cluster, Kind, Row, Server, is_full, kraftd, phrase};
+use crate::harness::{Cluster, Kind, Row, is_full, kraftd, phrase, start_in_terminal};
 
 /// Name, number of replicas, and `min.insync.replicas`.
 const TOPICS: [(&str, usize, usize); 5] = [
@@ -73,7 +73,7 @@ fn wait_outlasts_a_quick_restart_of_the_bootstrap_broker() {
         .args(["can-stop", "--wait", "--node=3"])
         .args(["--bootstrap-server", &cluster.address(2)])
         .args(["--bootstrap-controller", &cluster.controller_addresses()]);
-    let mut waiting = Server::start("can-stop", &mut command);
+    let mut waiting = start_in_terminal(command);
     waiting.until_says(&format!("{} 2", phrase("Wait for broker")));
     cluster.start(2);
     assert_eq!(waiting.until_ends().code(), Some(0));

@@ -24,6 +24,8 @@ mod proxy;
 mod scenes;
 pub(crate) mod security;
 pub(crate) mod stores;
+#[path = "../../protocol-tests/harness/terminal.rs"]
+mod terminal;
 #[path = "../../protocol-tests/harness/timeout.rs"]
 mod timeout;
 pub(crate) mod tls;
@@ -53,6 +55,7 @@ pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, hold, run};
 pub(crate) use scenes::{Report, Scenes, load_average};
+pub(crate) use terminal::start_in_terminal;
 pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{
     comes_true, until, until_connects, until_finding, until_ok, until_status, within,

@@ -74,7 +74,7 @@ def sh(script, code=0, **variables):
     process = spawn(script, variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     output, _ = process.communicate(timeout=TIMEOUT)
     assert code in (None, process.returncode), f"{script}: exit {process.returncode}\n{output}"
-    return re.sub(r"(?m)^kraftd: using the profile \S+\n", "", output)
+    return output
 
 
 def until(what, condition):

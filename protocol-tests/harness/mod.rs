@@ -9,4 +9,5 @@ pub(crate) mod process;
 pub(crate) mod program;
 pub(crate) mod proxy;
 pub(crate) mod requests;
+pub(crate) mod terminal;
 pub(crate) mod timeout;

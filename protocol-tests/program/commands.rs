@@ -233,7 +233,8 @@ fn wrong_usage_answered_with_a_suggestion() {
         let is_advice = ["-daemon", "stat", "frobnicate"].contains(&words[0]);
         assert!(!is_advice || ended.err.lines().count() == 1, "{ended:?}");
     }
-    output(&["dump", source, "--topic", "no-such-topic"]).assert(0, "no record matches");
+    let dump = kraftd(&["dump", source, "--topic", "no-such-topic"]);
+    crate::harness::terminal::start_in_terminal(dump).until_says("no record matches");
 }
 
 #[test]

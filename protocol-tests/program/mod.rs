@@ -28,6 +28,7 @@ mod refusals;
 mod rehearse;
 mod remote;
 mod rescue;
+mod scripts;
 mod secrets;
 mod service;
 mod signals;

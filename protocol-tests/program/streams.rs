@@ -19,7 +19,7 @@ fn backup_goes_to_stdout_unless_that_would_lose_it() {
         command.current_dir(&dir).env("TMPDIR", temporary.path());
         run_as_is(command.stdout(out).stderr(Stdio::piped()))
     };
-    backup(File::create(dir.path().join("file")).unwrap().into()).assert(0, "Wrote and verified");
+    backup(File::create(dir.path().join("file")).unwrap().into()).assert(0, "");
     assert!(run_in(&dir, 0, "fsck file").contains("\nfile: sound"));
     assert!(run_in(&dir, 0, "diff old file --json").contains(r#""changes":[]"#));
     // The other end of a new pseudo-terminal is never opened.

@@ -1,18 +1,12 @@
 //! The output of commands in a terminal of 80 columns.
 
-use std::ffi::OsStr;
-use std::fs::File;
 use std::io::Read as _;
-use std::os::unix::ffi::OsStrExt as _;
 use std::process::Stdio;
 
 use anstream::adapter::strip_str;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::protocol::StrBytes;
-use rustix::fs::{Mode, OFlags};
-use rustix::io::{FdFlags, fcntl_setfd};
-use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
 use crate::harness::controller::Kraftd;
@@ -20,19 +14,13 @@ use crate::harness::fixture::fixtures;
 use crate::harness::node::HOST;
 use crate::harness::program::{kraftd, output};
 use crate::harness::requests::{heartbeat, registration};
+use crate::harness::terminal::open_terminal;
 
 const COLUMNS: u16 = 80;
 
-/// Opens a pseudo-terminal. Returns its screen, and the side to which a program writes.
-pub(super) fn open_terminal() -> (File, File) {
-    let screen = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
-    fcntl_setfd(&screen, FdFlags::CLOEXEC).unwrap();
-    grantpt(&screen).unwrap();
-    unlockpt(&screen).unwrap();
-    let name = ptsname(&screen, Vec::new()).unwrap();
-    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let terminal = rustix::fs::open(OsStr::from_bytes(name.as_bytes()), flags, Mode::empty());
-    let terminal = terminal.unwrap();
+/// What `kraftd WORDS` writes to stdout and stderr in a pseudo-terminal, without colour.
+fn in_terminal(words: &[&str]) -> String {
+    let (mut screen, terminal) = open_terminal();
     let size = Winsize {
         ws_row: 50,
         ws_col: COLUMNS,
@@ -40,12 +28,7 @@ pub(super) fn open_terminal() -> (File, File) {
         ws_ypixel: 0,
     };
     tcsetwinsize(&terminal, size).unwrap();
-    (screen.into(), terminal.into())
-}
 
-/// What `kraftd WORDS` writes to stdout and stderr in a pseudo-terminal, without colour.
-fn in_terminal(words: &[&str]) -> String {
-    let (mut screen, terminal) = open_terminal();
     let mut child = kraftd(words)
         .current_dir(fixtures().join("4.4.0/full"))
         .env("NO_COLOR", "1")

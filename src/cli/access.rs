@@ -135,7 +135,7 @@ fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
     }
 
     if seen.position().is_none() {
-        report::note(
+        report::remark(
             "the ACLs were read from a broker, so their ids and creation times are unknown",
         );
     }

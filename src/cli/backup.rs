@@ -19,8 +19,8 @@ use serde_json::json;
 use super::addresses::FetchArgs;
 use super::past::{self, Past};
 use super::remote::Remote;
-use super::streams::STDOUT;
-use super::{path, report, verified};
+use super::streams::{STDERR, STDOUT};
+use super::{json_error, path, report, timeout, verified};
 use crate::observer::source::origin::Origin;
 
 /// The node id in a backup. No controller has it, so an unpacked backup cannot start as a voter
@@ -90,7 +90,11 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         }
     };
     let printed = if is_stream {
-        report::complain(&line);
+        // The report on stderr is the result, so no error document may follow it.
+        json_error::cancel();
+        if args.json || past.is_partial() || STDERR.is_terminal {
+            report::complain(&line);
+        }
         ExitCode::SUCCESS
     } else {
         report::print(|out| writeln!(out, "{line}"))
@@ -154,7 +158,7 @@ fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, P
 /// Writes the backup to `file`. Returns the cluster id and the metadata in the file.
 fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Result<(String, Past)> {
     let past = past::load(origin, None)?;
-    past.notes.iter().for_each(|note| report::note(note));
+    past::print_notes(&past);
     if past.lacks_records {
         bail!(
             "no backup was written, because the source's metadata log lacks records: use another \
@@ -178,6 +182,7 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Resu
 
     let dir = archive::temporary_dir()?;
     content.write(dir.path(), &identity)?;
+    timeout::lift();
     archive::pack(dir.path(), file, verified::check)?;
     Ok((cluster_id, past))
 }

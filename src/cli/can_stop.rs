@@ -314,7 +314,7 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
             "fenced brokers are left out: {ids}; see `kraftd status`"
         ));
     }
-    report::note(
+    report::remark(
         "each line lists nodes that can restart together; before each wave, run `kraftd can-stop \
          --wait --node IDS`",
     );

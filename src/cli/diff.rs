@@ -118,9 +118,12 @@ fn print_notes(before: &Past, after: &Past) {
         ));
     }
 
-    let new = after.notes.iter();
-    let new = new.filter(|note| !before.notes.contains(note));
-    for note in before.notes.iter().chain(new) {
-        report::note(note);
+    past::print_notes(before);
+    for note in after
+        .notes
+        .iter()
+        .filter(|note| !before.notes.contains(note))
+    {
+        past::print_note(after, note);
     }
 }

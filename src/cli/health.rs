@@ -10,11 +10,12 @@ use kraftd_common::FailureKind;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::OneLine;
 use kraftd_shell::client::peer::{Port, Service};
+use kraftd_shell::config::client::ConfigPlace;
 use kraftd_shell::config::{self, Scope};
 use kraftd_shell::net::http::HttpError;
 use kraftd_shell::net::{Tls, TlsFailure};
 
-use super::{container, network, observe, path, report};
+use super::{container, credentials, network, observe, path, report};
 use crate::observer::http::Probe;
 use crate::runtime::clock::Clock;
 
@@ -103,7 +104,9 @@ fn fix_for(error: &anyhow::Error) -> String {
 
     match failure {
         Some(TlsFailure::ServerNotTrusted) => {
-            "check ssl.truststore.* in --command-config".to_owned()
+            let source = credentials::sources().command_config;
+            let place = source.map(ConfigPlace::Source).unwrap_or_default();
+            format!("check ssl.truststore.* in {place}")
         }
         _ => {
             format!("check that the node is running, and that this address is its {HTTP_LISTENER}")

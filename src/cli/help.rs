@@ -7,7 +7,9 @@ use clap::error::ErrorKind;
 
 use super::streams::STDOUT;
 use super::usage::usage;
-use super::{access, can_stop, elect, fit, hint, history, protections, rehearse, report, status};
+use super::{
+    access, can_stop, elect, fit, hint, history, json_error, protections, rehearse, report, status,
+};
 
 /// Arguments of `help`.
 #[derive(Debug, Args)]
@@ -49,6 +51,7 @@ fn text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error>
     if words == ["json"] {
         return Ok([
             JSON,
+            json_error::JSON,
             status::JSON,
             history::JSON,
             access::JSON,

@@ -118,7 +118,7 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     let Some(History { end, .. }) = outcome.transpose()? else {
         return Ok(printed);
     };
-    end.notes.iter().for_each(|note| report::note(note));
+    past::print_notes(&end);
 
     // An empty list with the exit code 0 would tell a script that the principal changed nothing.
     let code = past::exit_code(printed, &[&end]);
@@ -194,7 +194,7 @@ impl Report<'_> {
             end: self.origin.committed(),
             topic: self.args.topic.as_deref(),
         };
-        let mut progress = Progress::bar_only("Reading");
+        let mut progress = Progress::start("Reading");
         let mut written = Ok(());
         let mut sink = |mut events| {
             if let Some(search) = &mut self.search {
@@ -248,7 +248,14 @@ impl Report<'_> {
         if let Some(warning) = self.principal_warning() {
             report::note(&warning);
         }
-        Ok(history.inspect(|history| report::note(&self.start(history))))
+        Ok(history.inspect(|history| {
+            let since = self.args.since.zip(history.start);
+            if since.is_some_and(|(since, start)| start.follows(since)) {
+                report::note(&self.start(history));
+            } else {
+                report::remark(&self.start(history));
+            }
+        }))
     }
 
     fn lines(&mut self, out: &mut dyn Write) -> Outcome {

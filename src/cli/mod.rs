@@ -3,7 +3,8 @@
 //! Exit codes: 0 success (also a clean stop by SIGTERM, SIGINT or SIGHUP), 1 failure, with its
 //! reason and advice on stderr, 2 wrong usage or findings of `check-config`, `dump --verify`,
 //! `fsck`, `quorum`, `status`, `plan`, `elect`, `rehearse`, `protections` and `profile`, or a no of
-//! `access` and `can-stop`, 3 the answer is unknown or no controller responded.
+//! `access` and `can-stop`, 3 the answer is unknown, no controller responded, or the time of
+//! `--timeout` is over.
 
 mod access;
 mod addresses;
@@ -13,6 +14,7 @@ mod check_config;
 mod collect;
 mod configuration;
 mod container;
+mod credentials;
 mod diff;
 mod dump;
 mod elect;
@@ -23,6 +25,7 @@ mod help;
 mod hint;
 mod history;
 mod ignore;
+mod json_error;
 mod launcher;
 mod logging;
 mod manual;
@@ -49,6 +52,7 @@ mod status_text;
 mod storage_tool;
 mod streams;
 mod terminal;
+mod timeout;
 mod usage;
 mod variables;
 mod verified;
@@ -202,7 +206,7 @@ struct FsckArgs {
 
 /// The definition of the command line.
 fn command() -> clap::Command {
-    overview::arrange(Cli::command())
+    overview::arrange(timeout::add_flag(Cli::command()))
 }
 
 /// Runs the command line of this process.
@@ -219,8 +223,10 @@ fn run() -> anyhow::Result<ExitCode> {
     // A command holds each segment of a log directory open, and a connection to each broker.
     kraftd_shell::server::OpenFiles::raise();
 
-    // The parser would take a mistyped command for the FILE of `kraftd FILE`.
     let arguments = Vec::from_iter(env::args_os());
+    json_error::prepare(&arguments);
+
+    // The parser would take a mistyped command for the FILE of `kraftd FILE`.
     if let Some(hint) = hint::for_arguments(&arguments, &command()) {
         report::note(&hint);
         return Ok(ExitCode::from(usage::WRONG_USAGE));
@@ -228,12 +234,18 @@ fn run() -> anyhow::Result<ExitCode> {
 
     let line = variables::complete(&command(), arguments, |name| env::var_os(name))?;
     let parsed = command().try_get_matches_from(line.words);
-    let cli = match parsed.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
+    let parsed = parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
+    let (cli, matches) = match parsed {
+        Ok(parsed) => parsed,
         Err(error) => return Ok(usage(&error)),
     };
+
+    credentials::set_sources(line.sources);
     if let Some(name) = line.profile {
-        report::note(&format!("using the profile {name}"));
+        report::remark(&format!("using the profile {name}"));
+    }
+    if let Some((_, arguments)) = matches.subcommand() {
+        timeout::start(arguments, |timed_out| report::abort(&timed_out.into()))?;
     }
 
     dispatch(cli.command.unwrap_or(Command::Start(cli.start)))

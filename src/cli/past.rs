@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use kraftd_common::Failure;
 
 use super::progress::phase;
+use super::report;
 use crate::observer::history::diff::Changes;
 use crate::observer::source::origin::Origin;
 pub(super) use crate::observer::source::past::{At, Past, parse_at, parse_until};
@@ -15,6 +16,19 @@ const PARTIAL_COPY: u8 = 2;
 /// Loads the image at `at`, by default the newest one, and shows the progress.
 pub(super) fn load(origin: &Origin, at: Option<At>) -> Result<Past, Failure> {
     origin.load(at, &mut phase("Reading"))
+}
+
+pub(super) fn print_notes(past: &Past) {
+    past.notes.iter().for_each(|note| print_note(past, note));
+}
+
+/// Prints one of the notes of `past`.
+pub(super) fn print_note(past: &Past, note: &str) {
+    if past.routine_note.as_deref() == Some(note) {
+        report::remark(note);
+    } else {
+        report::note(note);
+    }
 }
 
 /// The differences between two images, with secrets hidden.

@@ -18,7 +18,7 @@ use super::addresses::SourceArgs;
 use super::collect::{Collector, Wanted};
 use super::remote::Remote;
 use super::terminal::Text;
-use super::{network, new_file, path, report};
+use super::{network, new_file, path, report, timeout};
 use crate::observer::source::observation::{Doubt, Observation};
 use crate::runtime::Client;
 
@@ -180,6 +180,8 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
 /// Writes the files and prints the plan. The files come first: a plan without its rollback must not
 /// be executed.
 fn publish(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<ExitCode> {
+    timeout::lift();
+
     let failed = |path: &Path| format!("cannot create {}", path.display());
     let save = |path: &Path, moves: &[Reassignment<'_>], is_inverse| {
         new_file::create(path, |out| write(out, moves, is_inverse))

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
@@ -14,19 +16,23 @@ use kraftd_shell::config::client::{BootstrapAddresses, ConfigPlace, PeerKind};
 pub(super) use kraftd_shell::storage::backup::archive::temporary_dir;
 
 use super::addresses::{FetchArgs, RemoteArgs};
-use super::past::Past;
+use super::past::{self, Past};
 use super::progress::phase;
-use super::{network, report, variables};
+use super::{credentials, network, report, variables};
 use crate::observer::clients::brokers::{self, Brokers};
 use crate::observer::clients::quorum::survey;
 use crate::observer::source::origin::Origin;
 use crate::runtime::observer::Observer;
-use crate::runtime::{Client, ClientConfig, ClientOptions, exit_on_stop};
+use crate::runtime::{Client, ClientConfig, ClientOptions, ClientWarning, exit_on_stop};
+
+const STOPPED: &str = "stopped by a signal";
 
 /// The cluster that a command names. It queries the brokers once, and keeps their response.
 pub(super) struct Remote {
     args: RemoteArgs,
     cluster_id: Option<String>,
+    /// How long to wait for each broker, in place of the timeout of the client config.
+    pub(super) broker_timeout: Option<Duration>,
     brokers: OnceLock<Result<Brokers, Failure>>,
     printed_notes: Mutex<BTreeSet<String>>,
 }
@@ -36,6 +42,7 @@ impl Remote {
         Self {
             args: fetch.remote.clone(),
             cluster_id: fetch.cluster_id.clone(),
+            broker_timeout: None,
             brokers: OnceLock::new(),
             printed_notes: Mutex::default(),
         }
@@ -106,17 +113,19 @@ impl Remote {
             (None, None) => None,
         };
         // With --bootstrap-controller, a change of --command-config would affect the controllers.
-        let needs_own_file = args.broker_config.is_some() || args.bootstrap_controller.is_some();
-        let place = if self.names_brokers() && needs_own_file {
-            ConfigPlace::BrokerConfig
-        } else {
-            ConfigPlace::CommandConfig
+        let needs_own_file = self.names_brokers() && self.names_controllers();
+        let sources = credentials::sources();
+        let place = match (sources.broker_config, sources.command_config) {
+            (None, Some(shared)) if needs_own_file => ConfigPlace::MeantForControllers(shared),
+            (Some(source), _) | (None, Some(source)) => ConfigPlace::Source(source),
+            (None, None) if needs_own_file => ConfigPlace::NewBrokerConfig,
+            (None, None) => ConfigPlace::NewCommandConfig,
         };
 
         let file = args.broker_config.as_ref().or(args.command_config.as_ref());
         let config = ClientConfig::read(&ClientOptions {
             file: file.map(PathBuf::as_path),
-            place,
+            place: Some(place),
             servers,
             ..ClientOptions::default()
         })?;
@@ -164,9 +173,11 @@ impl Remote {
     }
 
     fn query_brokers(&self) -> Result<Brokers, Failure> {
-        network::with_client(self.broker_client()?, None, async |client: &Client| {
-            brokers::query(&client.settings, &client.servers).await
-        })?
+        network::with_client(
+            self.broker_client()?,
+            self.broker_timeout,
+            async |client: &Client| brokers::query(&client.settings, &client.servers).await,
+        )?
     }
 
     /// Why [`Self::brokers`] has got no response.
@@ -221,7 +232,12 @@ impl Remote {
             ..ClientOptions::default()
         })?;
         for warning in &client.warnings {
-            report::note(&warning.to_string());
+            match warning {
+                ClientWarning::Finding(_) => report::note(&warning.to_string()),
+                // A file that Kafka's tools use too often has such configs, but one of them can
+                // also be the typo that makes the command fail.
+                ClientWarning::Ignored { .. } => report::remark_unless_failed(&warning.to_string()),
+            }
         }
         Ok(client)
     }
@@ -230,13 +246,13 @@ impl Remote {
     /// `options` takes the place of `--command-config`.
     pub(super) fn client_with(&self, options: ClientOptions<'_>) -> Result<Client, Failure> {
         let servers = self.controller_addresses(&options)?;
-        let is_shared = self.args.command_config.is_some() && self.args.broker_config.is_none();
-        let place = match options.file {
-            Some(file) => ConfigPlace::Argument(file.to_path_buf()),
-            None if is_shared && matches!(self.brokers(), Ok(Some(_))) => {
-                ConfigPlace::SharedCommandConfig
+        let is_shared = self.args.broker_config.is_none();
+        let place = match credentials::sources().command_config {
+            _ if options.file.is_some() => None,
+            Some(source) if is_shared && matches!(self.brokers(), Ok(Some(_))) => {
+                Some(ConfigPlace::AcceptedByBrokers(source))
             }
-            None => ConfigPlace::CommandConfig,
+            source => source.map(ConfigPlace::Source),
         };
 
         let config = ClientConfig::read(&ClientOptions {
@@ -303,7 +319,6 @@ impl Remote {
         let client = self.client(&[format!("{key}={}", i64::MAX)])?;
 
         let dir = temporary_dir()?;
-        let is_first = current_copy().replace(dir.path().to_path_buf()).is_none();
         let observer = Observer {
             client,
             brokers: None,
@@ -317,11 +332,8 @@ impl Remote {
         };
 
         let ran = observer.run();
-        // The handler for signals is installed only once, and deletes the latest copy.
-        if is_first {
-            exit_on_stop(|| drop(current_copy().take().map(std::fs::remove_dir_all)))?;
-        }
-        let committed = ran?.context("stopped by a signal")?;
+        handle_signals_once()?;
+        let committed = ran?.context(STOPPED)?;
         Ok(Some(Origin::Cluster {
             servers: servers.to_owned(),
             dir,
@@ -388,10 +400,13 @@ fn describe_client_config(file: &Path) -> Option<ClientConfigFile> {
     })
 }
 
-/// The directory that a signal must delete. A command may copy a cluster many times.
-fn current_copy() -> MutexGuard<'static, Option<PathBuf>> {
-    static COPY: Mutex<Option<PathBuf>> = Mutex::new(None);
-    COPY.lock().unwrap_or_else(PoisonError::into_inner)
+/// Lets a signal end the command, and delete its copies. A command may copy a cluster many times.
+fn handle_signals_once() -> anyhow::Result<()> {
+    static IS_HANDLED: AtomicBool = AtomicBool::new(false);
+    if IS_HANDLED.swap(true, Ordering::Relaxed) {
+        return Ok(());
+    }
+    exit_on_stop(|| report::abort(&anyhow!(STOPPED)))
 }
 
 /// Loads the newest metadata, with `wants_history` also its timeline. Prints the notes.
@@ -401,7 +416,7 @@ pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<Past, Failure
     } else {
         origin.load_for_diagnosis(&mut phase("Reading"))?
     };
-    past.notes.iter().for_each(|note| report::note(note));
+    past::print_notes(&past);
     Ok(past)
 }
 

@@ -1,28 +1,41 @@
 //! Output of the commands: results on stdout, notes and errors on stderr.
 //!
 //! [`exit`] is the one place where an error becomes its message and its exit code.
+//!
+//! A run that succeeds prints nothing to stderr but warnings, unless stderr is a terminal: cron
+//! sends a mail for any output. So a text is a [`note`], which is a warning, or a [`remark`].
 
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anstream::AutoStream;
-use anyhow::anyhow;
+use anstream::adapter::strip_str;
 use clap::error::ContextValue;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
+use kraftd_shell::storage::backup::archive;
 
 use super::fit::{self, TextLines};
 use super::streams::{STDERR, STDOUT};
 use super::terminal::Text;
+use super::timeout::{self, TimedOut};
+use super::{credentials, json_error};
 use crate::observer::tree::text::one_line;
 use crate::runtime::stderr;
 
 const TITLE: &str = "kraftd:";
 
+const FAILURE: u8 = 1;
+/// The exit code if the cluster has not served the command, or not in time.
+const UNAVAILABLE: u8 = 3;
+
 /// The notes so far, if each may appear only once.
 static PRINTED_NOTES: OnceLock<Mutex<BTreeSet<String>>> = OnceLock::new();
+
+/// The remarks that are printed if the command fails.
+static WITHHELD_REMARKS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// An error of a command of `kafka-storage.sh`. It is printed without the prefix `kraftd:`, because
 /// scripts compare it with Kafka's.
@@ -36,7 +49,7 @@ fn plain(text: &str) -> String {
     lines.join("\n")
 }
 
-/// Prints a note of kraftd to stderr.
+/// Prints a warning to stderr.
 pub(super) fn note(text: &str) {
     if let Some(printed) = PRINTED_NOTES.get() {
         let mut printed = printed.lock().unwrap_or_else(PoisonError::into_inner);
@@ -44,16 +57,46 @@ pub(super) fn note(text: &str) {
             return;
         }
     }
-    progress(text);
+    json_error::add_note(text);
+    say_titled(text);
 }
 
-/// From now on, [`note`] prints each text only once.
+/// From now on, [`note`] and [`remark`] print each text only once.
 pub(super) fn suppress_repeated_notes() {
     PRINTED_NOTES.get_or_init(Mutex::default);
 }
 
-/// Prints a progress note to stderr. Unlike [`note`], it may repeat an earlier text.
+/// Prints a text that needs no action to stderr, if that is a terminal.
+pub(super) fn remark(text: &str) {
+    if STDERR.is_terminal {
+        note(text);
+    }
+}
+
+/// Like [`remark`], for a text that can explain a failure. Without a terminal, it is printed at the
+/// end of a command that has failed.
+pub(super) fn remark_unless_failed(text: &str) {
+    if STDERR.is_terminal {
+        note(text);
+    } else {
+        withheld_remarks().insert(text.to_owned());
+    }
+}
+
+fn withheld_remarks() -> MutexGuard<'static, BTreeSet<String>> {
+    WITHHELD_REMARKS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Like [`remark`], but may repeat an earlier text.
 pub(super) fn progress(text: &str) {
+    if STDERR.is_terminal {
+        say_titled(text);
+    }
+}
+
+fn say_titled(text: &str) {
     say(text, |out, first| {
         out.titled(Severity::Advice, TITLE, first)
     });
@@ -61,6 +104,7 @@ pub(super) fn progress(text: &str) {
 
 /// Prints an error after which the command goes on. A command that ends returns its error.
 pub(super) fn error(text: &str) {
+    json_error::add_error(text);
     say(text, |out, first| out.error(TITLE, first));
 }
 
@@ -81,6 +125,22 @@ pub(super) fn complain(sentence: &str) {
     stderr::say(&plain(sentence));
 }
 
+/// Stdout, for the result of a command. After its first byte, neither `--timeout` nor an error
+/// document can take the place of the result.
+struct ResultOutput;
+
+impl Write for ResultOutput {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        timeout::lift();
+        json_error::cancel();
+        io::stdout().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stdout().flush()
+    }
+}
+
 /// Writes to stdout. A closed pipe (`| head`) is not an error.
 pub(super) fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
     print_then(0, write)
@@ -88,11 +148,14 @@ pub(super) fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Exi
 
 /// Writes to stdout and returns `code`, unless that failed.
 fn print_then(code: u8, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = BufWriter::new(ResultOutput);
     match write(&mut out).and_then(|()| out.flush()) {
         Ok(()) => code.into(),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => code.into(),
-        Err(error) => exit(Err(anyhow!("the result cannot be printed: {error}"))),
+        Err(cause) => {
+            error(&format!("the result cannot be printed: {cause}"));
+            ExitCode::FAILURE
+        }
     }
 }
 
@@ -141,6 +204,8 @@ pub(super) fn print_usage(error: &clap::Error) {
         error.render().ansi().to_string()
     };
 
+    json_error::add_note(&strip_str(&text).to_string());
+
     let (stream, out): (_, Box<dyn Write>) = if error.use_stderr() {
         (&STDERR, Box::new(io::stderr()))
     } else {
@@ -156,24 +221,60 @@ pub(super) fn print_usage(error: &clap::Error) {
 
 /// The exit code of a command. Prints its error to stderr, after all pending log lines.
 pub(super) fn exit(result: anyhow::Result<ExitCode>) -> ExitCode {
-    let code = result.unwrap_or_else(|failed| {
-        let message = format!("{failed:#}");
-        if failed.is::<StorageToolError>() {
-            complain(&message);
-        } else {
-            error(&message);
-        }
-        exit_code(&failed)
-    });
-    stderr::flush();
-    code
+    timeout::lift();
+    let code = match &result {
+        // `ExitCode` does not tell its number.
+        Ok(code) => (0..=u8::MAX).find(|number| ExitCode::from(*number) == *code),
+        Err(failed) => Some(exit_code(failed)),
+    };
+    let code = code.unwrap_or(FAILURE);
+
+    print_ending(code, result.as_ref().err());
+    code.into()
 }
 
-fn exit_code(error: &anyhow::Error) -> ExitCode {
+/// Ends the process with an error, from another thread than that of the command.
+pub(super) fn abort(failed: &anyhow::Error) -> ! {
+    let code = exit_code(failed);
+    if failed.is::<TimedOut>() {
+        json_error::mark_timed_out();
+    }
+    print_ending(code, Some(failed));
+
+    // The copies of the metadata have secrets, and their owners will not drop them.
+    archive::remove_temporary_dirs_at_exit();
+    std::process::exit(code.into())
+}
+
+/// Prints all that follows the result of a command, or takes its place.
+fn print_ending(code: u8, failed: Option<&anyhow::Error>) {
+    if code != 0 {
+        withheld_remarks().iter().for_each(|text| note(text));
+    }
+
+    let advice = credentials::closing_advice(failed.map(kind_of));
+    match (failed, advice) {
+        (Some(failed), _) if failed.is::<StorageToolError>() => complain(&format!("{failed:#}")),
+        (Some(failed), advice) => {
+            error(&format!("{failed:#}"));
+            advice.iter().for_each(|advice| error(advice));
+        }
+        (None, Some(advice)) => note(&advice),
+        (None, None) => {}
+    }
+
+    json_error::print(code);
+    stderr::flush();
+}
+
+fn exit_code(error: &anyhow::Error) -> u8 {
+    if error.is::<TimedOut>() {
+        return UNAVAILABLE;
+    }
     match kind_of(error) {
-        FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => ExitCode::from(3),
-        FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => ExitCode::FAILURE,
-        FailureKind::Unreadable | FailureKind::TooNew => ExitCode::FAILURE,
+        FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => UNAVAILABLE,
+        FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => FAILURE,
+        FailureKind::Unreadable | FailureKind::TooNew => FAILURE,
     }
 }
 
@@ -197,8 +298,8 @@ mod tests {
     #[test]
     fn failure_below_a_context_selects_the_exit_code() {
         let failed = |kind: FailureKind| anyhow::Error::new(kind.with("why")).context("what");
-        assert_eq!(exit_code(&failed(FailureKind::Denied)), ExitCode::from(3));
-        assert_eq!(exit_code(&failed(FailureKind::TooNew)), ExitCode::FAILURE);
-        assert_eq!(exit_code(&anyhow!("why")), ExitCode::FAILURE);
+        assert_eq!(exit_code(&failed(FailureKind::Denied)), 3);
+        assert_eq!(exit_code(&failed(FailureKind::TooNew)), 1);
+        assert_eq!(exit_code(&anyhow::anyhow!("why")), 1);
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn run(args: &StateArgs) -> anyhow::Result<ExitCode> {
     };
 
     let past = past::load(&origin, args.at)?;
-    past.notes.iter().for_each(|note| report::note(note));
+    past::print_notes(&past);
 
     let view = View {
         image: &past.image,

@@ -3,11 +3,13 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Command;
 use kraftd_shell::config::PropertyOrigin;
-use kraftd_shell::config::client::{BootstrapAddresses, PeerKind};
+use kraftd_shell::config::client::{BootstrapAddresses, ConfigSource, NamedBy, PeerKind};
 
+use super::credentials::ConfigSources;
 use super::profile::{Profile, Profiles, Side};
 
 const CONTROLLERS: &str = "bootstrap-controller";
@@ -23,6 +25,7 @@ const NEEDING_BROKERS: [&str; 6] = ["status", "can-stop", "plan", "elect", "acce
 struct Words<'a> {
     all: &'a Command,
     words: Vec<OsString>,
+    sources: ConfigSources,
 }
 
 impl Words<'_> {
@@ -96,6 +99,21 @@ impl Words<'_> {
         }
     }
 
+    /// Records what has named the client configs that the command line has gained since the last
+    /// call. `named_by` gets the name of the option.
+    fn record_sources(&mut self, named_by: impl Fn(&str) -> NamedBy) {
+        let [command_config, broker_config] = [CONFIG, BROKER_CONFIG].map(|option| {
+            let file = self.value(option)?;
+            Some(Arc::new(ConfigSource::new(file.into(), named_by(option))))
+        });
+
+        let earlier = std::mem::take(&mut self.sources);
+        self.sources = ConfigSources {
+            command_config: earlier.command_config.or(command_config),
+            broker_config: earlier.broker_config.or(broker_config),
+        };
+    }
+
     fn add_client_configs(&mut self, profile: Profile) {
         let sides = [profile.controllers, profile.brokers];
         let [controllers, brokers] = sides.map(|side| Some(side?.file.into()));
@@ -109,11 +127,17 @@ impl Words<'_> {
     }
 }
 
+/// The environment variable that stands for an option.
+fn variable_of(option: &str) -> String {
+    format!("KRAFTD_{}", option.to_uppercase().replace('-', "_"))
+}
+
 #[derive(Debug)]
 pub(super) struct Completed {
     pub(super) words: Vec<OsString>,
     /// The profile that has supplied an address or a client config.
     pub(super) profile: Option<String>,
+    pub(super) sources: ConfigSources,
 }
 
 /// Adds the cluster to a command line that names no source, and the client configs to one that
@@ -126,19 +150,24 @@ pub(super) fn complete(
     words: Vec<OsString>,
     variable: impl Fn(&str) -> Option<OsString>,
 ) -> anyhow::Result<Completed> {
-    let mut line = Words { all, words };
+    let mut line = Words {
+        all,
+        words,
+        sources: ConfigSources::default(),
+    };
     if line.words.get(1).is_some_and(|command| command == PROFILE) {
         return Ok(Completed {
             words: line.words,
             profile: None,
+            sources: line.sources,
         });
     }
+    line.record_sources(|option| NamedBy::Flag(format!("--{option}")));
 
     let flag = line.value(PROFILE);
     // With `--profile`, the variables of these options do not apply.
     let from_variable = |option: &str| {
-        let name = format!("KRAFTD_{}", option.to_uppercase().replace('-', "_"));
-        variable(&name).filter(|value| !value.is_empty() && flag.is_none())
+        variable(&variable_of(option)).filter(|value| !value.is_empty() && flag.is_none())
     };
     let profiles = Profiles::locate(&variable);
     let mut name = flag
@@ -170,14 +199,17 @@ pub(super) fn complete(
     if line.has_address() || line.words.get(1).is_some_and(|command| command == "health") {
         line.add(CONFIG, from_variable(CONFIG));
         line.add(BROKER_CONFIG, from_variable(BROKER_CONFIG));
+        line.record_sources(|option| NamedBy::Variable(variable_of(option)));
     }
-    if let Some(profile) = profile {
+    if let Some((name, profile)) = name.as_ref().zip(profile) {
         line.add_client_configs(profile);
+        line.record_sources(|_| NamedBy::Profile(name.clone()));
     }
 
     Ok(Completed {
         words: line.words,
         profile: name,
+        sources: line.sources,
     })
 }
 

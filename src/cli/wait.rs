@@ -11,6 +11,7 @@ use kraftd_diagnosis::facts::source::NamedSource;
 use super::collect::{Collector, is_client_rejected, now, sleep};
 use super::remote::Remote;
 use super::report;
+use super::timeout::{self, parse_duration};
 
 /// The shortest pause between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -26,11 +27,6 @@ impl TimeLimit {
         let limit = parse_duration(text).map(Self);
         limit.context("write a duration with its unit, as in 90s, 30m or 2h")
     }
-}
-
-/// Parses a duration such as `90s`; `None` if it is invalid or negative.
-pub(super) fn parse_duration(text: &str) -> Option<Duration> {
-    Duration::try_from(text.parse::<jiff::SignedDuration>().ok()?).ok()
 }
 
 /// The flag as clap has parsed it: it can be absent, or lack its value.
@@ -77,6 +73,8 @@ impl Wait {
 
     /// Says for what the command waits, if that has changed, and sleeps until the next attempt.
     pub(super) fn pause(&mut self, reason: String) {
+        timeout::set_detail(format!("It was waiting: {reason}"));
+
         let last_note = self.last_note.as_ref();
         if last_note.is_none_or(|(last, at)| needs_new_note(last, &reason, at.elapsed())) {
             report::progress(&format!("waiting: {reason}"));
@@ -135,7 +133,7 @@ pub(super) fn until_success<C: AsRef<Remote>>(
         let reason = match attempt(&mut client) {
             Ok(outcome) if outcome.code == 0 || outcome.is_final || wait.is_over() => {
                 if outcome.code != 0 && flag.is_some() && wait.is_over() {
-                    report::progress("the time limit of --wait has passed");
+                    report::note("the time limit of --wait has passed");
                 }
                 return Ok(report::print_found(outcome.code, outcome.output));
             }

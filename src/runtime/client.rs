@@ -15,7 +15,7 @@ use kraftd_shell::client::PeerSettings;
 use kraftd_shell::config::client::{
     API_TIMEOUT, BootstrapAddresses, ClientConfig, ClientConfigError, PeerKind,
 };
-use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig, Scope, keys};
+use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig, Scope, jaas, keys};
 use kraftd_shell::net::{Tls, oauth, wall_clock};
 
 use super::security::{self, Secured};
@@ -140,7 +140,9 @@ impl Client {
             if let Err(error) = renewed
                 && is_past(tokens.expires_at())
             {
-                let message = format!("Cannot get an OAUTHBEARER token: {error:#}");
+                let place = self.settings.outgoing.names.reject();
+                let message =
+                    format!("Cannot get an OAUTHBEARER token: {error:#}; see sasl.* in {place}");
                 return Err(FailureKind::Invalid.with(message));
             }
         }
@@ -185,7 +187,14 @@ fn load_outgoing(config: &ClientConfig, findings: &mut Vec<Finding>) -> Outgoing
     }
     if config.protocol.has_sasl() {
         match security::client_login(&config.security) {
-            Ok(login) => outgoing.login = Some(shared_login(&config.security, login)),
+            Ok(login) => {
+                let scope = config.security.for_mechanism(login.mechanism());
+                if scope.own(jaas::KEY).is_none() {
+                    let section = scope.jaas_section();
+                    outgoing.names.jaas_section = section.map(|section| section.name.clone());
+                }
+                outgoing.login = Some(shared_login(&config.security, login));
+            }
             Err(refusals) => findings.extend(refusals),
         }
     }

@@ -62,7 +62,6 @@ pub use kraftd_shell::server::LogLevels;
 use kraftd_shell::server::{self, CredentialReview, Listening, OpenFiles};
 use kraftd_shell::storage::directory::{DirectoryOptions, OpenedDirectories, PARTITION_DIR};
 use kraftd_shell::storage::{RESTORE_ADVICE, RepairOptions};
-pub use progress::PROGRESS_PERIOD;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 

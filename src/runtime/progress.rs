@@ -13,7 +13,7 @@ use super::clock::Clock;
 use crate::observer::source::live::Live;
 
 /// The time between two lines about long work.
-pub const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
+const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 
 /// The progress of loading a snapshot.
 pub(super) struct Loading {

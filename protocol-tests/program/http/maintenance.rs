@@ -38,7 +38,7 @@ fn command_route_and_page_say_whether_a_broker_can_stop() {
     can_stop(
         "--node 7 --remove --allow-unavoidable --wait 2s",
         2,
-        "waiting: Broker 7 has 2",
+        "Broker 7 has 2",
     );
     can_stop("--node 8", 1, "no broker or controller 8");
     assert_eq!(can_stop("--waves --max 1", 0, ""), "7\n1\n");

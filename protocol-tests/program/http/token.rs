@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 
 use super::*;
-use crate::program::terminal::open_terminal;
+use crate::harness::terminal::open_terminal;
 
 const FILE: &str = "kraftd-http-token";
 const PRIVATE_ROUTES: [&str; 6] = [

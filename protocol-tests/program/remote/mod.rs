@@ -58,14 +58,14 @@ fn check(words: &str, ports: &[u16], settings: &str, (code, part): (i32, &str)) 
 fn settings_may_come_from_a_pipe() {
     let controller = Kraftd::start(&[]);
     for words in ["quorum", "status"] {
-        let (mut command, dir) = command(words, &[controller.node.port], "");
+        let (command, dir) = command(words, &[controller.node.port], "");
         let (pipe, mode) = (dir.path().join("client"), rustix::fs::Mode::RWXU);
         fs::remove_file(&pipe).unwrap();
         rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, mode).unwrap();
         std::thread::spawn(|| fs::write(pipe, "client.id=me"));
-        let ended = run(&mut command);
-        assert!(ended.err.contains("no effect here: client.id"), "{ended:?}");
-        assert!(matches!(ended.code, Some(0 | 2)), "{ended:?}");
+        let mut process = crate::harness::terminal::start_in_terminal(command);
+        process.until_says("no effect here: client.id");
+        assert!(matches!(process.until_ends().code(), Some(0 | 2)));
     }
 }
 

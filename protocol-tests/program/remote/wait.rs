@@ -5,8 +5,9 @@ use serde_json::Value;
 use super::*;
 use crate::harness::controller::AUTHORIZER;
 use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::{Server, WAIT_MAX, poll};
+use crate::harness::process::{WAIT_MAX, poll};
 use crate::harness::requests::{fetch, heartbeat, registration};
+use crate::harness::terminal::start_in_terminal;
 
 const WAITING: [&str; 3] = [
     "status --ignore no-broker-registered",
@@ -23,8 +24,8 @@ fn commands_wait_for_a_controller_that_starts_later() {
 
     let mut running = WAITING.map(|words| {
         let words = format!("{words} --wait --json");
-        let (mut command, dir) = command(&words, &[node.port], "client.id=me");
-        let mut process = Server::start(&words, &mut command);
+        let (command, dir) = command(&words, &[node.port], "client.id=me");
+        let mut process = start_in_terminal(command);
         process.until_says(NOTE);
         (process, dir)
     });
@@ -42,8 +43,8 @@ fn commands_wait_for_a_controller_that_starts_later() {
 fn status_waits_until_a_broker_is_unfenced() {
     let controller = Kraftd::start(&[]);
     let epoch = controller.call(4, &registration(7)).broker_epoch;
-    let (mut command, _dir) = command("status --wait --json", &[controller.node.port], "");
-    let mut status = Server::start("status", &mut command);
+    let (command, _dir) = command("status --wait --json", &[controller.node.port], "");
+    let mut status = start_in_terminal(command);
     status.until_says("waiting: Broker 7");
 
     let has_ended = poll(WAIT_MAX, || {
@@ -83,8 +84,8 @@ fn commands_wait_for_a_bootstrap_broker_and_for_a_registration() {
         .into_iter()
         .chain([format!("status --broker 7 {at_controller}")])
     {
-        let (mut command, _dir) = command(&format!("{words} --wait"), &[], "");
-        Server::start(&words, &mut command).until_says(NOTE);
+        let (command, _dir) = command(&format!("{words} --wait"), &[], "");
+        start_in_terminal(command).until_says(NOTE);
     }
 }
 
@@ -103,10 +104,10 @@ fn mistakes_end_the_wait() {
     ];
     for words in WAITING.into_iter().chain(["can-stop --node 1"]) {
         for (port, settings) in mistakes {
-            let (mut command, _dir) = command(&format!("{words} --wait"), &[port], settings);
-            let ended = run(&mut command);
-            let is_final = ended.code != Some(0) && !ended.err.contains(NOTE);
-            assert!(is_final, "{words} with {settings:?}: {ended:?}");
+            let (command, _dir) = command(&format!("{words} --wait"), &[port], settings);
+            let mut process = start_in_terminal(command);
+            let is_final = !process.until_ends().success() && process.lines_with(NOTE).is_empty();
+            assert!(is_final, "{words} with {settings:?}");
         }
     }
 

@@ -28,7 +28,7 @@ use super::addresses::SourceArgs;
 use super::past::Past;
 use super::path::volume_of_log_directory;
 use super::remote::{self, Remote};
-use super::{progress, report};
+use super::report;
 use crate::observer::history::client_events::ChangeLog;
 use crate::observer::source::observation::{Metadata, Observation};
 
@@ -245,7 +245,6 @@ impl<'a> Collector<'a> {
             return self.observe_brokers(facts, Some(failure), reports);
         }
 
-        progress::restart();
         let history = self.wanted.history;
         let origin = self.remote.open_source(self.path, history);
         let past = origin.and_then(|origin| Ok(remote::load(&origin, history)?));

@@ -26,7 +26,7 @@ impl BrokerSession {
 
         let mut client = remote.broker_client()?;
         let network = Network::new()?;
-        network.start(&mut client, None)?;
+        network.start(&mut client, remote.broker_timeout)?;
 
         // The broker that has just responded comes first.
         let mut addresses = vec![brokers.entrance.clone()];

@@ -207,7 +207,7 @@ impl WatchClock {
     fn announce(&self, after: Duration, state: &str) {
         if self.start.elapsed() > after && !self.is_announced.replace(true) {
             let limit = WATCH_MAX.as_secs();
-            report::note(&format!(
+            report::remark(&format!(
                 "a broker may be {state}; watching for up to {limit} s"
             ));
         }

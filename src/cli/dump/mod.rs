@@ -108,7 +108,7 @@ pub(super) fn dump(
     let mut dump = Dump {
         printer: Printer::new(args, out),
         selection,
-        progress: Progress::bar_only("Reading"),
+        progress: Progress::start("Reading"),
         total: bytes.sum(),
         done: 0,
         has_match: false,
@@ -121,7 +121,7 @@ pub(super) fn dump(
     }
 
     if !dump.selection.is_all() && !dump.has_match {
-        report::note("no record matches the options");
+        report::remark("no record matches the options");
     }
     Ok(u8::from(!dump.complaints.is_empty()))
 }

@@ -25,7 +25,7 @@ use super::network::with_client;
 use super::past::Past;
 use super::remote::{self, Remote};
 use super::terminal::Text;
-use super::{path, progress, report};
+use super::{path, report, timeout};
 use crate::observer::clients::replica_logs::{self, Listener};
 use crate::runtime::{Client, ClientOptions};
 
@@ -115,6 +115,7 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
         remote: &remote,
         leader: facts.controllers().leader_address().cloned(),
         saved: Saved::new(path, cluster_id.clone()),
+        file: &file,
     };
 
     // The file exists as long as a replica list has a temporary order.
@@ -169,7 +170,6 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
 
 /// Loads the metadata from the active controller, because that of a broker can be outdated.
 fn load(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
-    progress::restart();
     let past = remote::load(&remote.open(None, wants_history)?, wants_history)?;
     if past.lacks_records {
         bail!(
@@ -256,6 +256,8 @@ struct Cluster<'a> {
     remote: &'a Remote,
     leader: Option<HostPort>,
     saved: Saved,
+    /// The value of `--file`.
+    file: &'a str,
 }
 
 impl Cluster<'_> {
@@ -271,6 +273,11 @@ impl Cluster<'_> {
         let work =
             async |client: &Client| send(&mut Connection::open(&client.settings, to).await?).await;
 
+        timeout::set_detail(format!(
+            "Elections and reassignments may have been applied. Run the same command again, which \
+             also restores the replica assignments saved in {}.",
+            self.file
+        ));
         let why = match with_client(client, Some(WRITE_TIMEOUT), work)? {
             Ok(Ok(errors)) => {
                 let refusals = errors.into_iter().map(|error| Some(error?.to_string()));

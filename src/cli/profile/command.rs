@@ -1,6 +1,5 @@
 //! `kraftd profile`: lists, saves, selects, shows and deletes profiles.
 
-use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File};
 use std::io::Write as _;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
@@ -13,7 +12,7 @@ use kraftd_shell::config::client::BootstrapAddresses;
 use kraftd_shell::config::{self, PropertyOrigin};
 
 use super::check::{BROKERS, CONTROLLERS, Role};
-use super::{CURRENT, Profiles};
+use super::{CURRENT, Profiles, renewal};
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
 use crate::observer::tree::text::one_line;
@@ -92,9 +91,9 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
         Some(Action::Show { name }) => return show(&profiles, name.clone()),
         Some(Action::Delete { name }) => return delete(&profiles, name),
         Some(Action::Save(args)) => {
-            let old = rules(&profiles, &args.name);
+            let old = profiles.rules(&args.name);
             save(&profiles, args)?;
-            for rule in old.difference(&rules(&profiles, &args.name)) {
+            for rule in old.difference(&profiles.rules(&args.name)) {
                 report::note(&format!(
                     "the profile no longer ignores {rule}; to keep ignoring those findings, repeat \
                      the command with --ignore '{rule}'"
@@ -112,19 +111,6 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
 
     let line = format!("The current profile is {name}, in {}\n", dir.display());
     Ok(report::print_text(0, &line))
-}
-
-/// The `--ignore` rules of the profile `name`; empty if the profile is missing or invalid.
-fn rules(profiles: &Profiles, name: &str) -> BTreeSet<String> {
-    let sides = profiles
-        .read(name)
-        .into_iter()
-        .flat_map(|profile| [profile.controllers, profile.brokers]);
-    let all = Vec::from_iter(sides.filter_map(|side| side?.ignore)).join(",");
-    all.split(',')
-        .map(|rule| rule.trim().to_owned())
-        .filter(|rule| !rule.is_empty())
-        .collect()
 }
 
 fn cannot_write(path: &Path) -> String {
@@ -154,7 +140,7 @@ fn list(profiles: &Profiles) -> anyhow::Result<ExitCode> {
 
     if text.is_empty() {
         let folder = profiles.folder()?.display();
-        report::note(&format!(
+        report::remark(&format!(
             "{folder} has no profile; see `kraftd profile save --help`"
         ));
     }
@@ -237,6 +223,12 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
         let file = draft.path().join(role.file);
         let mut bytes = content(*role, *source, servers.as_deref())?;
         bytes.extend(ignore.take().unwrap_or_default().bytes());
+        bytes.extend(
+            source
+                .and_then(renewal::comment)
+                .unwrap_or_default()
+                .bytes(),
+        );
         let created = File::options()
             .write(true)
             .create_new(true)

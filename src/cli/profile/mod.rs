@@ -3,7 +3,9 @@
 
 mod check;
 pub(super) mod command;
+pub(super) mod renewal;
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -110,6 +112,17 @@ impl Profiles {
 
     pub(super) fn read(&self, name: &str) -> anyhow::Result<Profile> {
         Profile::read(&self.existing(name)?)
+    }
+
+    /// The `--ignore` rules of the profile `name`; empty if the profile is missing or invalid.
+    fn rules(&self, name: &str) -> BTreeSet<String> {
+        let profile = self.read(name).into_iter();
+        let sides = profile.flat_map(|profile| [profile.controllers, profile.brokers]);
+        let all = Vec::from_iter(sides.filter_map(|side| side?.ignore)).join(",");
+        all.split(',')
+            .map(|rule| rule.trim().to_owned())
+            .filter(|rule| !rule.is_empty())
+            .collect()
     }
 
     fn existing(&self, name: &str) -> anyhow::Result<PathBuf> {

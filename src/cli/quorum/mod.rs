@@ -16,13 +16,13 @@ use kraftd_diagnosis::remedies::Bootstrap;
 use kraftd_diagnosis::{Check, Finding};
 
 use super::addresses::{FetchArgs, RemoteArgs};
-use super::collect::{BrokerSession, is_client_rejected};
+use super::collect::{BrokerSession, is_client_rejected, now};
 use super::network::Network;
 use super::remote::{Remote, survey};
-use super::report;
 use super::streams::STDOUT;
 use super::terminal::Text;
 use super::wait::{self, Outcome, TimeLimit};
+use super::{report, timeout};
 use crate::runtime::Client;
 
 /// The pause between two reports of `--watch`.
@@ -36,8 +36,8 @@ const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 pub(super) struct QuorumArgs {
     #[command(flatten)]
     remote: RemoteArgs,
-    /// How long to wait for each controller, such as 500ms. The default is request.timeout.ms of
-    /// --command-config, or 3s.
+    /// How long to wait for each node, such as 500ms; exit with 3 if none responds. The default is
+    /// request.timeout.ms of --command-config, or 3s.
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     timeout: Option<Duration>,
     /// Repeat every second until interrupted.
@@ -53,7 +53,7 @@ pub(super) struct QuorumArgs {
 }
 
 fn parse_timeout(text: &str) -> anyhow::Result<Duration> {
-    wait::parse_duration(text)
+    timeout::parse_duration(text)
         .filter(|timeout| !timeout.is_zero() && *timeout <= TIMEOUT_MAX)
         .context("write a duration above 0 and up to 1h with its unit, as in 3s or 500ms")
 }
@@ -63,15 +63,20 @@ pub(super) fn run(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
         remote: args.remote.clone(),
         cluster_id: None,
     };
+    let new_remote = || {
+        let mut remote = Remote::new(&fetch);
+        remote.broker_timeout = args.timeout;
+        remote
+    };
     if args.watch {
-        return watch(args, &Remote::new(&fetch));
+        return watch(args, &new_remote());
     }
 
     let attempt = |remote: &mut Remote| {
         let (_, answers) = Route::open(args, remote)?;
         Ok(judge(args, remote, &answers))
     };
-    wait::until_success(args.wait, || Remote::new(&fetch), attempt)
+    wait::until_success(args.wait, new_remote, attempt)
 }
 
 /// How the command gets the views of the controllers.
@@ -91,6 +96,15 @@ enum Route {
 impl Route {
     /// Chooses the route and connects. Also returns the first answers.
     fn open(args: &QuorumArgs, remote: &Remote) -> Result<(Self, Vec<Answer>), Failure> {
+        let start = now();
+        if remote.awaits_broker()
+            && args.timeout.is_some_and(|limit| start.elapsed() >= limit)
+            && let Some(silence) = remote.broker_failure()
+        {
+            // Without `--timeout`, a silent broker counts as a wrong address, whose exit code is 1.
+            return Err(silence.clone());
+        }
+
         let network = Network::new()?;
         let direct = remote.client(&[]).and_then(|mut client| {
             network.start(&mut client, args.timeout)?;

@@ -26,7 +26,7 @@ use super::folder::{Folder, is_log_untouched};
 use super::ports;
 use super::risks::{self, Risk};
 use super::running::{NewQuorum, RunningNodeSearch};
-use crate::cli::{past, path, report, verified};
+use crate::cli::{past, path, report, timeout, verified};
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::Past;
 use crate::runtime::check_authorizer;
@@ -124,6 +124,7 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
             .as_ref()
             .is_some_and(|old| new.adds_secret_to(old)),
     });
+    timeout::lift();
     let mut lines = node.write(&folder, &args.config, config_to_write, owner)?;
 
     let reverted_keys = new_config

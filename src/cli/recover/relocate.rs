@@ -15,7 +15,7 @@ use super::node_files::{self, NewConfigFiles};
 use super::plan::{RecoveryRequest, check_target, plan_new_quorum};
 use super::print::{START_NODES_INSTRUCTION, print_fact, print_steps};
 use super::voters::VoterArgs;
-use crate::cli::{path, report};
+use crate::cli::{path, report, timeout};
 use crate::observer::tree::iso_time;
 
 /// Arguments of `move`.
@@ -97,6 +97,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
 
     if !args.dry_run {
         copies::check_stopped(&plan)?;
+        timeout::lift();
         // Write each `server.properties` first. `plan.write` then adds `meta.properties`, which
         // marks a folder as complete.
         if let Some(new_files) = &new_files {

@@ -216,6 +216,8 @@ pub struct Past {
     pub provenance: Provenance,
     /// Warnings for the user, one sentence each.
     pub notes: Vec<String>,
+    /// The one of `notes` that any intact log directory can have: its end may not be committed.
+    pub routine_note: Option<String>,
     /// The cluster id of the log directory.
     pub cluster: Option<String>,
     /// The requested state has more records than could be read.
@@ -400,12 +402,14 @@ pub(super) fn load_with(
     let omitted = "tagged fields that a fork or a newer release of Kafka wrote are omitted";
     notes.extend(image.has_omitted_fields().then(|| omitted.to_owned()));
     notes.extend(open_transaction(&image, provenance));
-    notes.extend(uncommitted(&source, target, provenance));
+    let routine_note = uncommitted(&source, target, provenance);
+    notes.extend(routine_note.clone());
 
     let mut past = Past {
         image: image.without_open_transaction().clone(),
         provenance,
         notes,
+        routine_note,
         cluster: cluster_id(&location),
         lacks_records,
         timeline: Timeline::default(),

@@ -16,6 +16,7 @@ mod stall;
 mod tests;
 
 use std::collections::HashMap;
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -316,8 +317,13 @@ impl Observer {
         let core = Core::new(node, sender, live.clone(), shell.clock, opened.disk, peers);
 
         let report: fn(&str) = if self.copies_once {
-            // Commands that copy the log do not enable logging.
-            |line| stderr::say(&format!("kraftd: {line}"))
+            // Commands that copy the log do not enable logging, and show progress only in a
+            // terminal.
+            |line| {
+                if std::io::stderr().is_terminal() {
+                    stderr::say(&format!("kraftd: {line}"));
+                }
+            }
         } else {
             progress::log
         };

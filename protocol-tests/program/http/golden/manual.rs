@@ -119,6 +119,7 @@ const SHARED_OPTIONS: [SharedOptions; 2] = [
             "--broker-config",
             "--profile",
             "--cluster-id",
+            "--timeout",
         ],
         note: Some("Connection options can also"),
     },
@@ -179,8 +180,8 @@ impl SharedOptions {
 
         let title = self.title.to_lowercase();
         let mut link = format!("[{title}](#{})", title.replace(' ', "-"));
-        for (flag, paragraph) in self.flags.iter().zip(shared) {
-            if !help.contains(paragraph) {
+        for flag in self.flags {
+            if !help.iter().any(|own| own.trim_start().starts_with(flag)) {
                 link += &format!(", but not `{flag}`");
             }
         }

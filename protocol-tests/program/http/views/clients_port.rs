@@ -8,6 +8,7 @@ use super::site::{HEALTHY, Setup, Site, View};
 use crate::harness::node::HOST;
 use crate::harness::process::{WAIT_MAX, poll};
 use crate::harness::program::{kraftd, output, serve};
+use crate::harness::terminal::start_in_terminal;
 use crate::program::http::client::Client;
 
 const OFFLINE: &str = "\nkafka_controller_kafkacontroller_offlinepartitionscount 0";
@@ -180,14 +181,14 @@ fn commands_say_that_their_answers_come_from_a_broker() {
     for (words, text) in [
         (&["quorum"][..], "forwarded by a broker"),
         (&["history"], "The history needs the metadata log"),
-        (
-            &["access", "--topic=orders", "--operation=Read"],
-            "the ACLs were read from a broker",
-        ),
     ] {
         let ended = output(&[words, &[&site.client_options[0]]].concat());
         assert!(format!("{ended:?}").contains(text), "{ended:?}");
     }
+
+    let mut access = kraftd(&["access", "--topic=orders", "--operation=Read"]);
+    access.arg(&site.client_options[0]);
+    start_in_terminal(access).until_says("the ACLs were read from a broker");
 }
 
 #[test]

@@ -62,7 +62,7 @@ pub(super) fn missing_leader_finding(quorum: &Quorum<'_>) -> Option<Finding> {
         .filter(|view| view.leader_response.is_none())?;
     if most_current_view.denied_operations.contains(&"DESCRIBE") {
         let text = "The controllers deny DescribeQuorum.";
-        let advice = "Use --command-config with a principal that has DESCRIBE on the cluster.";
+        let advice = "Use the credentials of a principal that has DESCRIBE on the cluster.";
         return Some(Finding::new(Check::Denied, text, advice));
     }
 

@@ -115,21 +115,25 @@ fn with_remedy(error: PeerError, own: &Outgoing) -> String {
         return error.text;
     }
 
-    let place = &own.names.place;
+    let names = &own.names;
     let configs = match error.tls_failure {
         Some(TlsFailure::ServerNotTrusted) => {
             return format!(
-                "{error}; check ssl.truststore.* in {place}, and that the server sends the right \
-                 certificate chain"
+                "{error}; check ssl.truststore.* in {}, and that the server sends the right \
+                 certificate chain",
+                names.reject()
             );
         }
         Some(TlsFailure::ClientCertificateRejected) => "ssl.keystore.*",
         Some(_) => "ssl.*",
-        None if own.tls.is_none() => "sasl.jaas.config",
+        None if own.tls.is_none() => {
+            return format!("{error}; check {}", names.reject_credentials());
+        }
         None if own.login.is_none() => "ssl.*",
+        None if let Some(section) = &names.jaas_section => &format!("{section}, and ssl.*"),
         None => "sasl.jaas.config and ssl.*",
     };
-    format!("{error}; check {configs} in {place}")
+    format!("{error}; check {configs} in {}", names.reject())
 }
 
 /// Why a request to the broker at `to` has failed with `error`, and what to do.
@@ -176,7 +180,7 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
 }
 
 fn advice(own: &Outgoing, what: &str, setting: &str) -> String {
-    format!("this port {what}: set {setting} in {}", own.names.place)
+    format!("this port {what}: set {setting} in {}", own.names.reject())
 }
 
 /// The message for a broker's port, which names the controllers if it can. A broker forwards

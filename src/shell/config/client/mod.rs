@@ -15,7 +15,7 @@ use kraftd_common::{Failure, FailureKind};
 use kraftd_core::keys::{HTTP_LISTENER, listener_prefix};
 
 pub use self::connection::BootstrapAddresses;
-pub use self::names::{ClientNames, ConfigPlace};
+pub use self::names::{ClientNames, ConfigPlace, ConfigSource, NamedBy};
 pub use self::properties::API_TIMEOUT;
 use self::properties::{
     BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, QUORUM_SERVERS, REQUEST_TIMEOUT, SELECTORS, entries,
@@ -40,7 +40,8 @@ use super::{authorizer, build, jaas, jvm, kafka_3};
 pub struct ClientOptions<'a> {
     /// The file of a client, a broker or a controller.
     pub file: Option<&'a Path>,
-    pub place: ConfigPlace,
+    /// How the user has named `file`; by default, as an argument of the command.
+    pub place: Option<ConfigPlace>,
     /// The arguments of `--override`.
     pub overrides: &'a [String],
     pub servers: Option<BootstrapAddresses<'a>>,
@@ -180,7 +181,8 @@ impl ClientConfig {
         let is_overridden = overrides.iter().any(|one| one.key == HTTP_LISTENER);
         choose_http(&mut source, options, is_of_node && !is_overridden);
 
-        let place = options.place.clone();
+        let as_argument = options.file.map(|file| ConfigPlace::Argument(file.into()));
+        let place = options.place.clone().or(as_argument).unwrap_or_default();
         Ok(Self::build(source, servers, listener, peers, place))
     }
 
@@ -257,6 +259,7 @@ impl ClientConfig {
 
         let names = ClientNames {
             place,
+            jaas_section: None,
             listener: connection::listener(&pairs),
             has_controller_mechanism: pairs.contains_key(CONTROLLER_MECHANISM),
         };

@@ -5,7 +5,8 @@ use std::error::Error;
 use std::fs::Permissions;
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context as _;
 use flate2::Compression;
@@ -26,14 +27,40 @@ const UNPACKED_BYTES_MAX: u64 = 16 << 30;
 /// Creates a temporary directory that only this user can enter, because the metadata log has
 /// secrets.
 pub fn temporary_dir() -> Result<TempDir, Failure> {
+    let mut all = temporary_dirs();
     let dir = tempfile::Builder::new()
         .prefix("kraftd-")
         .permissions(Permissions::from_mode(0o700))
         .tempdir();
-    dir.map_err(|error| {
+    let dir = dir.map_err(|error| {
         let text = format!("cannot create a temporary directory, check TMPDIR: {error}");
         FailureKind::Invalid.with(text)
-    })
+    })?;
+
+    // A command that waits copies the cluster many times.
+    all.retain(|path| path.exists());
+    all.push(dir.path().to_path_buf());
+    Ok(dir)
+}
+
+fn temporary_dirs() -> MutexGuard<'static, Vec<PathBuf>> {
+    static ALL: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+    ALL.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Deletes all directories of [`temporary_dir`], for a process that ends while other threads still
+/// use them. A thread that asks for another one then blocks.
+pub fn remove_temporary_dirs_at_exit() {
+    /// A deletion fails if another thread adds a file meanwhile.
+    const ATTEMPTS: usize = 3;
+
+    let all = temporary_dirs();
+    for path in all.iter() {
+        for _ in 0..ATTEMPTS {
+            let _ = std::fs::remove_dir_all(path);
+        }
+    }
+    std::mem::forget(all);
 }
 
 /// Packs `dir` into the new file `path`, which only this user can read. The archive is first
