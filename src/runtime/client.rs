@@ -140,7 +140,8 @@ impl Client {
             if let Err(error) = renewed
                 && is_past(tokens.expires_at())
             {
-                let place = self.settings.outgoing.names.reject();
+                let outgoing = self.settings.outgoing.current();
+                let place = outgoing.names.reject();
                 let message =
                     format!("Cannot get an OAUTHBEARER token: {error:#}; see sasl.* in {place}");
                 return Err(FailureKind::Invalid.with(message));
