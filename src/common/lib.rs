@@ -5,6 +5,7 @@
 
 pub mod certificate;
 pub mod directory;
+pub mod drill;
 mod failure;
 pub mod layers;
 pub mod pause;

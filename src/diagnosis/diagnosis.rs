@@ -8,9 +8,9 @@ use kraftd_core::types::format::{count, list};
 
 use super::acceptance::Acceptance;
 use super::blind_spots;
-use super::checks::node;
 use super::checks::run::{RuleInput, run_rules};
 use super::checks::table::{Check, CheckTrait};
+use super::checks::{drill, node, other_quorum};
 use super::context::{OperationContext, QuorumPhase, frozen};
 use super::coverage;
 use super::facts::missing::AffectedNodes;
@@ -72,6 +72,7 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         }
     }
 
+    other_quorum::replace_fixes(diagnosis_input.facts, &mut findings, &mut explanations);
     recurrence::add_absent_problems(diagnosis_input, &mut findings);
     findings.sort_by_key(display_order);
     let accepted_findings = findings
@@ -118,6 +119,9 @@ pub fn diagnose(subject: &Subject<'_>, acceptance: &Acceptance) -> Verdict {
         protections_off: describe_opt_out(diagnosis_input),
         context,
     };
+    if source.is_drill {
+        drill::limit_verdict(&mut verdict);
+    }
     summarize(diagnosis_input, &mut verdict);
     verdict
 }

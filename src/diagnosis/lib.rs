@@ -55,6 +55,8 @@
 //! | offline or under-replicated partitions | `checks/trouble.rs` | `findings` |
 //! | a fenced or unregistered broker | `checks/broker_down.rs` | `finding` |
 //! | a fenced broker that still runs | `checks/cut_off.rs` | `finding` |
+//! | a broker that another quorum serves | `checks/other_quorum.rs` | `replace_fixes` |
+//! | a restore drill | `checks/drill.rs` | `finding` |
 //! | a hung, unreachable or lagging broker | `checks/sick.rs` | `findings` |
 //! | two processes with one broker id | `checks/second_process.rs` | `add_findings` |
 //! | topic configs and replica placement | `checks/topics.rs` | `findings` |

@@ -8,6 +8,7 @@ use kraftd_core::types::report::{Refusal, Stage};
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind};
 
+use super::other_quorum::{AWAIT_EVIDENCE_ADVICE, LEAVE_BROKER_ADVICE, RESTORED_QUORUM_WARNING};
 use super::table::Check;
 use super::voter_lists::missing_voters;
 use crate::facts::cluster::ClusterFacts;
@@ -109,15 +110,26 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
             .to_owned();
     }
 
+    // The broker's list of controllers is right if it leads to another quorum that serves it.
+    let if_no_other_quorum = |correction: String| {
+        if !subject.facts.rules_out_other_quorum(id) {
+            AWAIT_EVIDENCE_ADVICE.to_owned()
+        } else if is_fetching(subject, id) {
+            correction
+        } else {
+            format!("{correction} {RESTORED_QUORUM_WARNING}")
+        }
+    };
+
     // A broker whose `controller.quorum.voters` lacks the leader can still fetch metadata, but
     // cannot start again. So the list must be corrected before a restart.
     if let Some(leader) = unlisted_leader(subject, id) {
-        return format!(
+        return if_no_other_quorum(format!(
             "Its {QUORUM_VOTERS_KEY} lacks the active controller, voter {leader}. Copy that config \
              from a controller's server.properties, and only then restart the broker: with its \
              present list, it cannot start. Its controlled shutdown waits for that controller, so \
              the stop may need SIGKILL."
-        );
+        ));
     }
 
     // In a static quorum, the broker sends heartbeats to the address in its controller list. In a
@@ -129,11 +141,11 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
         && !property.is_empty()
         && !property.contains(&address)
     {
-        return format!(
+        return if_no_other_quorum(format!(
             "Its server.properties has {property}, but the active controller is at {address}. If \
              no address in that list leads to that controller, correct the list, and restart the \
              broker. Otherwise read the broker's log, and check its network to that controller."
-        );
+        ));
     }
 
     if is_fetching {
@@ -199,6 +211,17 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
         .controller_list_if_cut_off(subject.image(), id)?;
     if subject.is_starting(id) {
         return None;
+    }
+
+    if subject.facts.is_served_by_other_quorum(id) {
+        let text = format!(
+            "Another quorum of this cluster serves broker {id}: the broker keeps getting metadata, \
+             but not from this quorum, which has fenced it."
+        );
+        return Some(Finding {
+            brokers: vec![id],
+            ..Finding::new(Check::BrokerCutOff, text, LEAVE_BROKER_ADVICE)
+        });
     }
 
     let since = subject

@@ -89,6 +89,9 @@ pub(crate) fn run_rules(input: RuleInput<'_>) -> Vec<Finding> {
         if filter != ScopeFilter::Always && !subject.facts.source.has_metadata() {
             continue;
         }
+        if subject.facts.source.is_drill && !super::drill::applies(rule) {
+            continue;
+        }
 
         let earlier_count = findings.len();
         run_rule(input, &mut findings);

@@ -3,8 +3,9 @@
 
 use kraftd_common::{Failure, FailureKind};
 
-use super::strays;
+use super::other_quorum::RESTORED_QUORUM_WARNING;
 use super::table::Check;
+use super::{drill, strays};
 use crate::facts::broker_view::BrokerView;
 use crate::facts::source::{SourceKind, describe_log_end};
 use crate::facts::subject::Subject;
@@ -31,7 +32,9 @@ pub(crate) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
         Finding::new(Check::NewerKafka, text, advice)
     }));
 
+    findings.extend(source.is_drill.then(|| drill::finding(subject)));
     match &source.kind {
+        SourceKind::Log | SourceKind::Files { .. } if source.is_drill => {}
         SourceKind::Log => findings.extend(no_registered_broker_finding(subject)),
         SourceKind::Nothing => findings.extend(
             source
@@ -71,7 +74,7 @@ fn no_registered_broker_finding(subject: &Subject<'_>) -> Option<Finding> {
         let advice = "Start the brokers. If they are running, their logs say why they cannot \
                       register: compare their cluster id, their controller.quorum.* addresses and \
                       their controller listener with those of the controllers.";
-        Finding::new(Check::NoBrokerRegistered, text, advice)
+        Finding::new(Check::NoBrokerRegistered, text, advice).with_warning(RESTORED_QUORUM_WARNING)
     })
 }
 

@@ -117,7 +117,8 @@ checks! {
         BrokerSlow "broker-slow" Outages [Delays] +Restarts +Overload => KraftBrokerSlow;
         /// A broker took 2 s or more for a simple request, and four times as long as its peers.
         BrokerUnresponsive "broker-unresponsive" Responses [Responses] +Overload;
-        /// A fenced broker responds to clients, but cannot reach the active controller.
+        /// A fenced broker responds to clients, but cannot reach the active controller, or another
+        /// quorum of this cluster serves it.
         BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
         /// Two attempts to reach a broker on the `--bootstrap-server` listener failed. If no
         /// advertised address works, as behind a tunnel, the verdict is Unknown. Without that flag:
@@ -196,7 +197,7 @@ checks! {
         NoBrokerRegistered "no-broker-registered" Source [Log Leader];
         /// `kraftd observe --bootstrap-server` cannot reach any broker.
         NoBroker "no-broker" Source [];
-        /// The metadata may be outdated.
+        /// The metadata may be outdated, or is that of a restore drill.
         Stale "stale" Quorum|Source [] => KraftNodeNotReady;
         /// Metadata records are missing or unreadable, or have tagged fields that kraftd does not
         /// know.

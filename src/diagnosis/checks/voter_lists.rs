@@ -15,6 +15,7 @@ use kraftd_core::image::Image;
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{examples, form, list};
 
+use super::other_quorum::AWAIT_EVIDENCE_ADVICE;
 use super::table::Check;
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::controller_lists::ControllerList;
@@ -72,6 +73,10 @@ pub(crate) fn advice_for_controller_list(
     image: &Image,
     list: &ControllerList<'_>,
 ) -> String {
+    if !facts.have_all_fetched(&list.brokers) {
+        return AWAIT_EVIDENCE_ADVICE.to_owned();
+    }
+
     // A broker of a static quorum sends its heartbeats to the addresses in its list of voters. In a
     // dynamic quorum, the bootstrap servers replace that list.
     let needs_voter_list = list.key == QUORUM_VOTERS_KEY && facts.quorum.is_static();
@@ -139,9 +144,13 @@ pub(crate) fn finding(subject: &Subject<'_>) -> Option<Finding> {
         form(all_missing_voters.len(), "voter", "voters"),
         list(&all_missing_voters)
     );
-    let advice = format!(
-        "Copy {QUORUM_VOTERS_KEY} from a controller's server.properties to these brokers, and \
-         restart them one at a time. Do that before you restart a controller."
-    );
+    let advice = if subject.facts.have_all_fetched(&brokers) {
+        format!(
+            "Copy {QUORUM_VOTERS_KEY} from a controller's server.properties to these brokers, and \
+             restart them one at a time. Do that before you restart a controller."
+        )
+    } else {
+        AWAIT_EVIDENCE_ADVICE.to_owned()
+    };
     Finding::for_brokers(Check::VoterListIncomplete, brokers, &statement, advice)
 }

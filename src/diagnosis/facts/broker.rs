@@ -54,6 +54,15 @@ pub struct SlowResponse {
 /// broker that this broker takes for a leader, which may be itself.
 pub type Service = BTreeMap<i32, PartitionName>;
 
+/// How the metadata of a fenced broker has changed between its last two responses. A working
+/// quorum writes a record at least every `metadata.max.idle.interval.ms`, by default 500 ms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MetadataProgress {
+    /// The metadata offset in the last response.
+    pub offset: i64,
+    pub is_advancing: bool,
+}
+
 /// The time for which a broker keeps its epoch, and stays either fenced or unfenced. What was
 /// measured in one such run says nothing about the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,6 +115,8 @@ pub struct BrokerFacts {
     /// controllers. The text is the `server.properties` entry with the controllers' addresses, or
     /// empty if that entry is unknown.
     pub controllers_property_if_cut_off: Option<String>,
+    /// Set if the broker is fenced, and has responded twice in a row.
+    pub metadata_progress: Option<MetadataProgress>,
     /// If the broker is fenced, the offline partitions for which it may still serve clients. The
     /// leader does not report this, because it matters only while it is fresh.
     #[serde(skip)]

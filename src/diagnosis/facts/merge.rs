@@ -37,6 +37,7 @@ pub(super) fn merge(local: &mut BrokerFacts, reported: BrokerFacts) {
     local.settings.replace_if_better(reported.settings);
     local.has_authorizer = local.has_authorizer.or(reported.has_authorizer);
     local.service.replace_if_better(reported.service);
+    local.metadata_progress = local.metadata_progress.or(reported.metadata_progress);
     local.port_symptom = local.port_symptom.or(reported.port_symptom);
     if local.controllers_property_if_cut_off.is_none() {
         local.controllers_property_if_cut_off = reported.controllers_property_if_cut_off;

@@ -128,7 +128,9 @@ mod tests {
     use kraftd_core::types::java_order::string_hash;
 
     use super::*;
-    use crate::facts::broker::{BrokerRun, ConfigDifference, Replication, SlowResponse};
+    use crate::facts::broker::{
+        BrokerRun, ConfigDifference, MetadataProgress, Replication, SlowResponse,
+    };
     use crate::facts::readings::{Settings, Spare, TopicSize};
 
     /// Facts with a value of each type that a report can have.
@@ -180,6 +182,10 @@ mod tests {
             }),
             config_differences: Fact::Partial(vec![difference], Reason::Other("o".to_owned())),
             has_authorizer: Some(true),
+            metadata_progress: Some(MetadataProgress {
+                offset: 9,
+                is_advancing: true,
+            }),
             port_symptom: Some(PortSymptom::Unreachable),
             measured_for_ms: 7,
             ..BrokerFacts::default()
@@ -193,7 +199,7 @@ mod tests {
         let bytes = postcard::to_vec(&sample()).unwrap();
         assert_eq!(
             string_hash(&format!("{json}{bytes:?}")),
-            -1_729_320_275,
+            2_134_892_475,
             "{json}"
         );
     }

@@ -18,6 +18,8 @@ pub struct Source {
     /// Why the metadata log of the running cluster could not be read.
     pub log_read_failure: Option<Failure>,
     pub lacks_records: bool,
+    /// Whether the metadata is that of a restore drill, and not of a real cluster.
+    pub is_drill: bool,
     /// The offset of the last metadata record that was applied to the image.
     pub offset: Option<Offset>,
     /// Set if the cluster uses a feature level that this release of kraftd does not know. The text

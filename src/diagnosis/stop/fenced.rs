@@ -10,6 +10,7 @@ use kraftd_core::types::{NodeId, NoteKind};
 
 use super::question::Evidence;
 use super::text::Objection;
+use crate::checks::other_quorum::LEAVE_BROKER_ADVICE;
 
 const RECONNECT_ADVICE: &str = "First let it reach the controllers again: `kraftd status` says \
     how. Only if that fix needs a restart, stop it regardless, and expect an outage. Its \
@@ -38,6 +39,17 @@ pub(super) fn possible_servers<'a>(
         .filter(|broker| !evidence.quorum().has_note(broker.id, NoteKind::Sick))
         .filter(|broker| has_offline_partition(broker.id))
         .collect()
+}
+
+/// Answers no if another quorum serves one of `nodes`. This quorum cannot judge such a stop.
+pub(super) fn other_quorum_objection(
+    evidence: Evidence<'_>,
+    nodes: &BTreeSet<i32>,
+) -> Option<Objection> {
+    let mut ids = nodes.iter();
+    let id = ids.find(|id| evidence.facts.is_served_by_other_quorum(**id))?;
+    let reason = format!("Another quorum of this cluster serves broker {id}.");
+    Some(Objection::no(vec![reason, LEAVE_BROKER_ADVICE.to_owned()]))
 }
 
 /// Answers no if one of `brokers` says that it serves an offline partition.

@@ -158,7 +158,9 @@ impl Question<'_> {
 
         let (mut objections, mut awaited_nodes) = self.reasons_for_no(evidence, &nodes, &forecast);
         let possible_servers = fenced::possible_servers(evidence, &nodes, &starting_ids);
-        objections.extend(fenced::service_objection(evidence, &possible_servers));
+        let service_objection = || fenced::service_objection(evidence, &possible_servers);
+        objections
+            .extend(fenced::other_quorum_objection(evidence, &nodes).or_else(service_objection));
         // These objections can be "unknown", and those must follow every no.
         objections.extend(credentials::objections(evidence, &nodes));
         objections.extend(controller_lists::objection(evidence, &nodes));

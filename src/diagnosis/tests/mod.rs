@@ -20,6 +20,7 @@ mod logins;
 mod losses;
 mod meter;
 mod missing;
+mod other_quorum;
 mod plan;
 mod protections;
 mod recommend;

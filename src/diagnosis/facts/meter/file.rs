@@ -8,7 +8,7 @@ use kraftd_core::types::Instant;
 
 use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
-use crate::facts::broker::BrokerFacts;
+use crate::facts::broker::{BrokerFacts, MetadataProgress};
 use crate::facts::fact::Fact;
 use crate::facts::readings::Settings;
 use crate::facts::settings::{self, AUTHORIZER, controller_address_config};
@@ -30,6 +30,9 @@ pub(super) struct BrokerConfigGauge {
     /// Set if the broker responds although it is fenced; see
     /// [`BrokerFacts::controllers_property_if_cut_off`].
     cut_off: Option<String>,
+    /// The metadata offset in the last response of the fenced broker.
+    metadata_offset: Option<i64>,
+    metadata_progress: Option<MetadataProgress>,
     /// How the last connection to the port of the fenced broker has failed.
     port_symptom: Option<PortSymptom>,
     /// The dynamic configs at the last tick: the cluster-wide defaults, and the broker's own.
@@ -61,6 +64,16 @@ impl BrokerFacts {
     }
 }
 
+impl BrokerConfigGauge {
+    fn note_metadata_offset(&mut self, offset: i64) {
+        let earlier_offset = self.metadata_offset.replace(offset);
+        self.metadata_progress = earlier_offset.map(|earlier| MetadataProgress {
+            offset,
+            is_advancing: offset > earlier,
+        });
+    }
+}
+
 impl Gauge for BrokerConfigGauge {
     fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
         // A change of a dynamic config makes the last response outdated.
@@ -86,8 +99,13 @@ impl Gauge for BrokerConfigGauge {
         let Outcome::Configs(result) = outcome else {
             return;
         };
-        let result = result.map(|description| description.broker);
         let is_fenced = context.phase == BrokerPhase::Fenced;
+        match &result {
+            Ok(description) if is_fenced => self.note_metadata_offset(description.offset),
+            _ => (self.metadata_offset, self.metadata_progress) = (None, None),
+        }
+
+        let result = result.map(|description| description.broker);
         let has_answered = matches!(result, Ok(_) | Err(Reason::Denied(_)));
 
         self.cut_off = None;
@@ -135,6 +153,7 @@ impl Gauge for BrokerConfigGauge {
         facts
             .controllers_property_if_cut_off
             .clone_from(&self.cut_off);
+        facts.metadata_progress = self.metadata_progress;
         facts.port_symptom = self.port_symptom;
     }
 
@@ -153,12 +172,14 @@ impl Gauge for BrokerConfigGauge {
     }
 
     /// A command waits for the first query of a fenced broker to end, because only the way in which
-    /// it fails distinguishes a frozen broker from an unreachable machine.
+    /// it fails distinguishes a frozen broker from an unreachable machine. If the broker responds,
+    /// the command also waits for the second response, which shows whether it gets metadata.
     fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
         let is_unanswered = self.next_query_at == Instant(0);
+        let has_one_response = self.metadata_offset.is_some() && self.metadata_progress.is_none();
         if context.options.measures_response_times
             && context.phase == BrokerPhase::Fenced
-            && is_unanswered
+            && (is_unanswered || has_one_response)
         {
             MeasuringWait::Long
         } else {
