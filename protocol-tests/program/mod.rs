@@ -7,6 +7,7 @@ mod authorizer;
 mod changes;
 mod commands;
 mod directories;
+mod drill;
 mod findings;
 mod fsck;
 mod growth_rows;

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::fixture::{self, LOG, RELEASES, content, files, fixtures};
-use crate::harness::program::run_in;
+use crate::harness::process::run;
+use crate::harness::program::{kraftd_after, run_in};
 
 /// A directory with the log directory `old`.
-fn with_old(release: &str, kind: &str) -> TempDir {
+pub(super) fn with_old(release: &str, kind: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     fixture::copy(
         &fixtures().join(release).join("lived").join(kind),
@@ -20,7 +21,7 @@ fn with_old(release: &str, kind: &str) -> TempDir {
 }
 
 #[track_caller]
-fn json(dir: &TempDir, words: &str) -> Value {
+pub(super) fn json(dir: &TempDir, words: &str) -> Value {
     serde_json::from_str(&run_in(dir, 0, &format!("{words} --json"))).unwrap()
 }
 
@@ -224,6 +225,39 @@ fn mistakes_rejected_before_any_write() {
     }
     assert!(run_in(&dir, 1, "backup old old/meta.properties").contains("exists"));
     assert_eq!(files(dir.path()), before);
+}
+
+#[test]
+fn run_that_fails_or_is_killed_does_not_block_the_next() {
+    let dir = with_old("4.4.0", "dynamic-stopped");
+    run_in(&dir, 0, "recover old --to single --voters 1@localhost:1");
+    let commands = [
+        "recover old --drill",
+        "recover old --voters 1@a:1,2@a:2,3@a:3",
+        "move single --voters 7@localhost:7",
+    ];
+
+    for (index, command) in commands.into_iter().enumerate() {
+        let words = format!("{command} --to new{index}");
+        let target = dir.path().join(format!("new{index}"));
+
+        // The snapshot exceeds the limit for the size of a file, as on a full disk.
+        let words_list = Vec::from_iter(words.split(' '));
+        let mut limited = kraftd_after("trap '' XFSZ; ulimit -f 1", &words_list);
+        run(limited.current_dir(&dir)).assert(1, "File too large");
+        assert_eq!(target.read_dir().unwrap().count(), 0);
+
+        // A killed run leaves its draft.
+        let draft = target.join(".kraftd-unfinished");
+        fixture::copy(&dir.path().join("old"), &draft);
+        let running_command = fs::File::open(&target).unwrap();
+        running_command.lock().unwrap();
+        assert!(run_in(&dir, 1, &words).contains("another command is writing"));
+        running_command.unlock().unwrap();
+
+        run_in(&dir, 0, &words);
+        assert!(!draft.exists());
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use kraftd_common::drill::is_drill_id;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, OneLine};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::archive;
@@ -75,6 +76,12 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
     } else {
         write(&origin, given_id, file)?
     };
+
+    if is_drill_id(&cluster_id) {
+        report::note(
+            "warning: this is a backup of a restore drill, and cannot restore the cluster",
+        );
+    }
 
     let name = file.to_string_lossy();
     let line = if args.json {

@@ -186,7 +186,7 @@ kraftd backup --json: one object
   metadata               its provenance as in state, and the number of brokers, topics, partitions
 
 kraftd recover --json: one object
-  clusterId, dryRun
+  clusterId, drill, dryRun
   metadata               what is kept, as in backup; every later change is lost
   notes                  warnings about the source
   oldVoters, newVoters   each with id and address (or null); new ones also with their directory

@@ -146,10 +146,12 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
     // A broker that is down now may later supply what the controllers deny, so waiting can help.
     let is_denied = verdict.problems().any(|found| found.check == Check::Denied)
         && seen.cluster.source.broker_failure().is_none();
+    // A drill never becomes healthy.
+    let is_loaded_drill = seen.cluster.source.is_drill && seen.cluster.source.has_metadata();
     Ok(Outcome {
         code,
         output: text,
         reason: verdict.summary().to_owned(),
-        is_final: is_denied || wait::is_metadata_barred(&seen.cluster),
+        is_final: is_denied || is_loaded_drill || wait::is_metadata_barred(&seen.cluster),
     })
 }

@@ -50,11 +50,13 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
+use kraftd_common::drill::is_drill_id;
 use kraftd_core::controller::Settings;
 use kraftd_core::image::Image;
 use kraftd_core::node::{Event, Node};
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::Offset;
+use kraftd_shell::client::peer::forbid_connections;
 use kraftd_shell::config::Config;
 pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
 use kraftd_shell::config::moved::AUTHORIZER;
@@ -165,6 +167,10 @@ impl Start<'_> {
                 open(self.directories.clone()).await??
             }
         };
+
+        if is_drill_id(&opened.cluster_id) {
+            forbid_connections();
+        }
 
         let written = opened.recovered.written;
         variables::apply(&mut self.recovery, written, clock.now())?;

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_common::drill::is_drill_id;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_diagnosis::checks::quorum::{self, lacks_leader};
@@ -150,6 +151,7 @@ impl<'a> Collector<'a> {
         if let Some(id) = seen.cluster.controllers().cluster_id {
             seen.cluster_id = Some(id.to_owned());
         }
+        seen.cluster.source.is_drill = seen.cluster_id.as_deref().is_some_and(is_drill_id);
         watch::test_controller_lists(&mut seen)?;
         Ok(seen)
     }

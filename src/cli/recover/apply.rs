@@ -23,9 +23,9 @@ use kraftd_shell::storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
 
 use super::folder::{Folder, is_log_untouched};
-use super::ports;
 use super::risks::{self, Risk};
 use super::running::{NewQuorum, RunningNodeSearch};
+use super::{drill, ports};
 use crate::cli::{past, path, report, timeout, verified};
 use crate::observer::source::origin::Origin;
 use crate::observer::source::past::Past;
@@ -73,8 +73,12 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     let current_config = current_config.transpose()?.map(NodeFile::resolved);
     let node = TargetNode::read(&folder, current_config.as_ref(), &args.config)?;
 
-    node.check_config(&folder)?;
-    node.check_identity(&folder)?;
+    if folder.is_drill() {
+        drill::check_node(node.config)?;
+    } else {
+        node.check_config(&folder)?;
+        node.check_identity(&folder)?;
+    }
     let owner = node.required_file_owner()?;
 
     let is_in_use = node.dir.exists() && lock::is_held(&node.dir)?;
@@ -111,7 +115,8 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
     if is_in_use {
         bail!("{} is in use: stop node {id} first", node.dir.display());
     }
-    if !has_new_log {
+    // A drill replaces no real log, and must not contact the real nodes that its config lists.
+    if !has_new_log && !folder.is_drill() {
         let mut risks = node.metadata_risks(&folder);
         let ignored_ports = &args.ignore_port;
         risks.extend(node.running_node_risks(&folder, current_config.as_ref(), ignored_ports)?);
@@ -145,9 +150,11 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
             "The new files belong to root: chown them to the user that runs the node.".into(),
         );
     }
-    lines.push(format!(
-        "Start node {id} once every new folder has been applied."
-    ));
+    lines.push(if folder.is_drill() {
+        "Start the drill with this config. The cluster can keep running.".to_owned()
+    } else {
+        format!("Start node {id} once every new folder has been applied.")
+    });
     let text = String::from_iter(lines.iter().map(|line| format!("{}\n", OneLine(line))));
     Ok(report::print_text(0, &text))
 }

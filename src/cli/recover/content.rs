@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use kraftd_common::drill::is_drill_id;
 use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, Timestamp};
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
 use kraftd_shell::storage::formats::origin_file::LogOrigin;
 
+use super::drill;
 use crate::cli::{past, verified};
 use crate::observer::history::change::Change;
 use crate::observer::history::diff::Changes;
@@ -64,8 +66,12 @@ pub(crate) const fn counts_as_loss(change: &Change) -> bool {
 }
 
 impl NewQuorumPlan {
-    /// Writes and verifies the directories of all voters.
-    pub(crate) fn write(&self) -> anyhow::Result<()> {
+    pub(crate) fn is_drill(&self) -> bool {
+        is_drill_id(&self.cluster_id)
+    }
+
+    /// Writes and verifies the directories of all voters, in the `draft` of the target directory.
+    pub(crate) fn write(&self, draft: &Path) -> anyhow::Result<()> {
         let content = NewLogDirectory {
             snapshot_id: self.log_start,
             time: self.now,
@@ -79,13 +85,22 @@ impl NewQuorumPlan {
             }),
             emit_records: &|sink| {
                 let mut sink = verified::with_progress(&self.kept_metadata, sink);
-                self.epoch_bump.emit(&self.kept_metadata.image, &mut sink)
+                let image = &self.kept_metadata.image;
+                if self.is_drill() {
+                    self.epoch_bump.emit(image, &mut |record| {
+                        drill::without_addresses(record)
+                            .into_iter()
+                            .for_each(&mut sink);
+                    });
+                } else {
+                    self.epoch_bump.emit(image, &mut sink);
+                }
             },
         };
 
         for voter in &self.new_quorum.voters {
             let key = voter.key;
-            let dir = self.directory(key.id);
+            let dir = self.directory_in(draft, key.id);
             let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
             content.write(&dir, &identity)?;
             verified::check(&dir)?;
@@ -95,10 +110,15 @@ impl NewQuorumPlan {
 
     /// The directory that is written for this node.
     pub(crate) fn directory(&self, id: NodeId) -> PathBuf {
+        self.directory_in(&self.target_dir, id)
+    }
+
+    /// The same directory, in the target directory or in its draft.
+    pub(crate) fn directory_in(&self, root: &Path, id: NodeId) -> PathBuf {
         if self.always_uses_node_folders || self.new_quorum.voters.len() > 1 {
-            self.target_dir.join(format!("node-{id}"))
+            root.join(format!("node-{id}"))
         } else {
-            self.target_dir.clone()
+            root.to_owned()
         }
     }
 

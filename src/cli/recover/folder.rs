@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
+use kraftd_common::drill::is_drill_id;
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::{NodeId, OffsetAndEpoch, ReplicaKey};
 use kraftd_shell::config::moved::NodeFile;
@@ -74,6 +75,11 @@ impl<'a> Folder<'a> {
             log_origin: run,
             metadata: past,
         })
+    }
+
+    pub(super) fn is_drill(&self) -> bool {
+        let cluster_id = self.meta_properties.cluster_id.as_deref();
+        cluster_id.is_some_and(is_drill_id)
     }
 
     /// The replica key of node `id` in the new voter set, or `None` if it is not a voter.

@@ -5,6 +5,7 @@
 pub(super) mod apply;
 mod content;
 mod copies;
+mod drill;
 mod folder;
 mod losses;
 mod node_files;
@@ -14,6 +15,7 @@ mod print;
 pub(super) mod relocate;
 mod risks;
 mod running;
+mod target;
 mod voters;
 
 use std::path::PathBuf;
@@ -21,7 +23,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use self::plan::{RecoveryRequest, check_target, plan_new_quorum};
+use self::plan::{RecoveryRequest, plan_new_quorum};
+use self::target::{check_target, fill_target};
 use super::{path, report};
 use crate::observer::source::origin::Origin;
 
@@ -50,6 +53,10 @@ pub(super) struct RecoverArgs {
     /// The cluster's id, if SOURCE has no meta.properties.
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     cluster_id: Option<String>,
+    /// Test SOURCE beside the running cluster. NEW_DIR gets one voter with a new cluster id and
+    /// no addresses, which cannot restore the cluster.
+    #[arg(long, conflicts_with_all = ["set_endpoint", "listener"])]
+    drill: bool,
     /// Print the report and write nothing.
     #[arg(long)]
     dry_run: bool,
@@ -70,10 +77,11 @@ pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
             checkpoint: args.from.as_deref(),
             compared_paths: &args.compare,
             cluster_id: args.cluster_id.as_deref(),
+            is_drill: args.drill,
             is_dry_run: args.dry_run,
         })?;
         if !args.dry_run {
-            plan.write()?;
+            fill_target(&args.to, |draft| plan.write(draft))?;
         }
         anyhow::Ok(plan)
     })?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::raft::VoterNode;
@@ -194,9 +194,9 @@ impl<'a> NewConfigFiles<'a> {
 
     /// Writes each node's new file into its folder. The files can hold secrets, so only the owner
     /// can read them.
-    pub(super) fn write(&self, plan: &NewQuorumPlan) -> anyhow::Result<()> {
+    pub(super) fn write(&self, plan: &NewQuorumPlan, root: &Path) -> anyhow::Result<()> {
         for node in &self.nodes {
-            let dir = plan.directory(node.id);
+            let dir = plan.directory_in(root, node.id);
             create_private_dirs(&dir, None)?;
 
             // `apply` must never find a part of the file.
@@ -214,13 +214,16 @@ impl<'a> NewConfigFiles<'a> {
     pub(super) fn copy_logs(
         &self,
         plan: &NewQuorumPlan,
+        root: &Path,
         copies: &[LogCopy<'_>],
     ) -> anyhow::Result<()> {
         let voters = &plan.new_quorum.voters;
         let first_voter = voters.first().context("the quorum has no voter")?;
-        let new_log_dir = plan.directory(first_voter.key.id).join(PARTITION_DIR);
+        let new_log_dir = plan
+            .directory_in(root, first_voter.key.id)
+            .join(PARTITION_DIR);
         for node in self.nodes.iter().filter(|node| !node.file.is_controller()) {
-            let dir = plan.directory(node.id);
+            let dir = plan.directory_in(root, node.id);
             copy_log(&new_log_dir, &dir.join(PARTITION_DIR), None)?;
 
             // The broker keeps its directory id, if its directory was passed.

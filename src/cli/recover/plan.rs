@@ -1,20 +1,22 @@
 //! Reads the copies of the metadata, and plans the directories of a new quorum.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
+use kraftd_common::drill::drill_id;
 use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::OffsetAndEpoch;
 use kraftd_shell::net::wall_clock;
 use kraftd_shell::storage::MetaProperties;
 use kraftd_shell::storage::backup::rebuild::Quorum;
+use kraftd_shell::storage::directory::random_id;
 use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_shell::storage::fs::lock;
 use kraftd_shell::storage::listing::Location;
 use kraftd_shell::storage::named::NamedPath;
 
 use super::content::{NewQuorumPlan, recency};
+use super::drill;
 use super::voters::VoterArgs;
 use crate::cli::past::{self, Past};
 use crate::cli::{report, verified};
@@ -31,35 +33,8 @@ pub(super) struct RecoveryRequest<'a> {
     pub(super) checkpoint: Option<&'a Path>,
     pub(super) compared_paths: &'a [PathBuf],
     pub(super) cluster_id: Option<&'a str>,
+    pub(super) is_drill: bool,
     pub(super) is_dry_run: bool,
-}
-
-/// Checks that the directory of `--to` is new or empty, and is outside of every log directory.
-pub(super) fn check_target(dir: &Path) -> anyhow::Result<()> {
-    let refuse = |why: &str| bail!("{} {why}: pass another directory with --to", dir.display());
-
-    let is_log_dir = |path: &Path| path.join(META_PROPERTIES_FILE).exists();
-    let existing_ancestor = std::path::absolute(dir).ok().and_then(|path| {
-        path.ancestors()
-            .find_map(|ancestor| ancestor.canonicalize().ok())
-    });
-    if existing_ancestor.is_some_and(|path| path.ancestors().any(is_log_dir)) {
-        return refuse("is a log directory or inside one");
-    }
-
-    // A freshly created file system contains `lost+found`, and still counts as empty.
-    let is_empty = dir.read_dir().map(|entries| {
-        entries
-            .flatten()
-            .all(|entry| entry.file_name() == "lost+found")
-    });
-    match is_empty {
-        Ok(false) => refuse("is not empty"),
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            refuse(&format!("cannot be read ({error})"))
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Reads the source and the copies to compare, and plans the new log. Writes nothing.
@@ -89,8 +64,12 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     let (source_cluster_id, source_node_id) =
         identity.map_or((None, None), |meta| (meta.cluster_id, meta.node_id));
     let cluster_id = verified::cluster_id(source_cluster_id.as_deref(), request.cluster_id)?;
+    if !request.is_drill {
+        drill::check_not_drill(origin.name(), &kept_metadata, &cluster_id)?;
+    }
     check_cluster(origin.name(), &kept_metadata, &cluster_id)?;
-    let voters = request.voters.new_voters(&old_quorum)?;
+    let (new_cluster_id, new_quorum) =
+        new_identity(request, &cluster_id, &old_quorum, &kept_metadata)?;
 
     let mut compared_paths = request.compared_paths.to_vec();
     compared_paths.retain(|copy| copy != source_name);
@@ -133,10 +112,7 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     Ok(NewQuorumPlan {
         log_start: EpochBump::between(newest_record_time, capped_now)
             .snapshot_id_after(known_end)?,
-        new_quorum: Quorum {
-            voters,
-            ..old_quorum
-        },
+        new_quorum,
         source_node: if is_from_log_dir {
             source_node_id
         } else {
@@ -144,13 +120,32 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
         },
         target_dir: request.target_dir.to_owned(),
         always_uses_node_folders: false,
-        cluster_id,
+        cluster_id: new_cluster_id,
         kept_metadata,
         newest_compared_copy: newest_copy,
         old_quorum,
         epoch_bump: gap,
         now,
     })
+}
+
+/// The cluster id and the voters of the new quorum.
+fn new_identity(
+    request: &RecoveryRequest<'_>,
+    cluster_id: &str,
+    old_quorum: &Quorum,
+    metadata: &Past,
+) -> anyhow::Result<(String, Quorum)> {
+    if request.is_drill {
+        let quorum = drill::quorum(request.voters.drill_voter()?, old_quorum, &metadata.image);
+        return Ok((drill_id(random_id()), quorum));
+    }
+
+    let quorum = Quorum {
+        voters: request.voters.new_voters(old_quorum)?,
+        ..*old_quorum
+    };
+    Ok((cluster_id.to_owned(), quorum))
 }
 
 fn is_complete(copy: &Past) -> bool {

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::format::{self, form};
+use kraftd_core::types::shell::word;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, OneLine};
 use kraftd_shell::config::HostPort;
 use kraftd_shell::config::moved::{SERVERS, VOTERS};
@@ -12,6 +13,7 @@ use kraftd_shell::storage::backup::rebuild::Quorum;
 use serde_json::json;
 
 use super::content::{NewQuorumPlan, voter_ids};
+use super::drill::DRILL_ADVICE;
 use super::losses::Losses;
 use crate::cli::verified;
 use crate::observer::tree::iso_time;
@@ -73,7 +75,9 @@ impl NewQuorumPlan {
     fn print_losses(&self, out: &mut dyn Write) -> io::Result<()> {
         let offset = self.kept_metadata.provenance.offset;
         let time = iso_time(self.kept_metadata.provenance.time);
-        if let Some(id) = self.combined_node() {
+        if !self.is_drill()
+            && let Some(id) = self.combined_node()
+        {
             return writeln!(
                 out,
                 "This moves the controller out of node {id}, which was the only voter.\n\
@@ -82,7 +86,15 @@ impl NewQuorumPlan {
             );
         }
 
-        writeln!(out, "Every change after offset {offset} ({time}) is lost.")?;
+        if self.is_drill() {
+            writeln!(
+                out,
+                "This is a restore drill: it has a new cluster id, and cannot restore the \
+                 cluster.\nA real restore would lose every change after offset {offset} ({time})."
+            )?;
+        } else {
+            writeln!(out, "Every change after offset {offset} ({time}) is lost.")?;
+        }
         match self.lost_changes() {
             Some((path, changes)) => {
                 let path = path.display();
@@ -104,6 +116,9 @@ impl NewQuorumPlan {
             )?,
         }
 
+        if self.is_drill() {
+            return Ok(());
+        }
         writeln!(
             out,
             "\nBrokers no longer serve the topics and replicas that were added later, and a\n\
@@ -133,6 +148,7 @@ impl NewQuorumPlan {
 
         let document = json!({
             "clusterId": self.cluster_id,
+            "drill": self.is_drill(),
             "dryRun": is_dry_run,
             "metadata": verified::summary_json(&self.kept_metadata),
             "complete": !self.kept_metadata.is_partial(),
@@ -176,8 +192,30 @@ impl NewQuorumPlan {
         } else {
             writeln!(out, "\nWritten and verified. Next:")?;
         }
+        if self.is_drill() {
+            return self.print_drill_steps(out);
+        }
+
         let stop = "Stop all brokers and old controllers.".to_owned();
-        print_steps([stop].into_iter().chain(self.manual_steps()), out)
+        print_steps([stop].into_iter().chain(self.manual_steps()), out)?;
+        writeln!(out, "\n{DRILL_ADVICE}")
+    }
+
+    fn print_drill_steps(&self, out: &mut dyn Write) -> io::Result<()> {
+        let dir = std::path::absolute(&self.target_dir)?;
+        let dir_override = word(&format!("metadata.log.dir={}", dir.display()));
+        let steps = [
+            format!(
+                "Leave the cluster running, and start the drill with a controller's \
+                 server.properties and a free port:\n   \
+                 kraftd start FILE --override {} --override listeners=CONTROLLER://HOST:PORT",
+                OneLine(&dir_override)
+            ),
+            "Read it at that port, with --command-config if the listener is secured:\n   \
+             kraftd status --bootstrap-controller HOST:PORT"
+                .to_owned(),
+        ];
+        print_steps(steps, out)
     }
 
     /// The steps for the operator if the folders have no `server.properties`, so that each node's

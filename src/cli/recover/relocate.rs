@@ -12,8 +12,9 @@ use kraftd_shell::config::moved::{Files, Override};
 use super::content::NewQuorumPlan;
 use super::copies::{self, LogCopy};
 use super::node_files::{self, NewConfigFiles};
-use super::plan::{RecoveryRequest, check_target, plan_new_quorum};
+use super::plan::{RecoveryRequest, plan_new_quorum};
 use super::print::{START_NODES_INSTRUCTION, print_fact, print_steps};
+use super::target::{check_target, fill_target};
 use super::voters::VoterArgs;
 use crate::cli::{path, report, timeout};
 use crate::observer::tree::iso_time;
@@ -81,6 +82,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
         checkpoint: None,
         compared_paths: &args.sources,
         cluster_id: None,
+        is_drill: false,
         is_dry_run: args.dry_run,
     })?;
     copies::check_complete(&plan, source, &copies)?;
@@ -98,15 +100,18 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
     if !args.dry_run {
         copies::check_stopped(&plan)?;
         timeout::lift();
-        // Write each `server.properties` first. `plan.write` then adds `meta.properties`, which
-        // marks a folder as complete.
-        if let Some(new_files) = &new_files {
-            new_files.write(&plan)?;
-        }
-        plan.write()?;
-        if let Some(new_files) = &new_files {
-            new_files.copy_logs(&plan, &copies)?;
-        }
+        fill_target(&plan.target_dir, |draft| {
+            // Write each `server.properties` first. `plan.write` then adds `meta.properties`, which
+            // marks a folder as complete.
+            if let Some(new_files) = &new_files {
+                new_files.write(&plan, draft)?;
+            }
+            plan.write(draft)?;
+            if let Some(new_files) = &new_files {
+                new_files.copy_logs(&plan, draft, &copies)?;
+            }
+            Ok(())
+        })?;
     }
     Ok(report::print_lines(|out| {
         print(&plan, source, new_files.as_ref(), args.dry_run, out)

@@ -13,6 +13,7 @@ use kraftd_core::types::format::{form, list};
 use kraftd_core::types::{NodeId, OneLine};
 use kraftd_shell::config::HostPort;
 
+use super::drill::DRILL_ADVICE;
 use crate::cli::report;
 
 /// A way in which the use of a folder can lose metadata or messages.
@@ -162,6 +163,9 @@ impl fmt::Display for LossRefused {
 
         if !self.accepts_loss && self.risks.iter().any(Risk::is_loss_of_metadata) {
             f.write_str("\nTo give up the metadata that the folder lacks, add --accept-loss.")?;
+        }
+        if self.risks.iter().any(|risk| risk.refuses(true)) {
+            write!(f, "\n{DRILL_ADVICE}")?;
         }
         Ok(())
     }

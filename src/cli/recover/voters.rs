@@ -93,6 +93,15 @@ impl VoterArgs {
         Ok(voters)
     }
 
+    /// The id that `--voters` gives the only voter of a drill.
+    pub(super) fn drill_voter(&self) -> anyhow::Result<Option<NodeId>> {
+        match self.voters[..] {
+            [] => Ok(None),
+            [(id, None)] => Ok(Some(id)),
+            _ => bail!("a drill has one voter, and stores no address: leave out --voters"),
+        }
+    }
+
     /// The ids of the new voters, each with its address if `--voters` or `--set-endpoint` gives
     /// one.
     fn entries(&self, old_quorum: &Quorum) -> anyhow::Result<BTreeMap<NodeId, Option<HostPort>>> {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::ensure;
+use kraftd_common::drill::is_drill_id;
 use kraftd_core::controller;
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{Image, gap};
@@ -190,6 +191,7 @@ impl Reader {
         now: Timestamp,
     ) -> Observation {
         let mut cluster = self.live.facts(status);
+        cluster.source.is_drill = is_drill_id(&status.cluster_id);
         cluster.recurring_problems = lock(&self.recurrences).recurring_problems(now);
 
         Observation {

@@ -19,6 +19,8 @@ use serde_json::{Value, json};
 
 use crate::observer::tree::{Leaf, Provenance};
 
+const DRILL_CAVEAT: &str = "This is a restore drill, which does not show the real cluster.";
+
 /// The committed metadata at one offset.
 #[derive(Clone)]
 pub struct Metadata {
@@ -50,6 +52,8 @@ impl Metadata {
 pub enum Doubt {
     NotReady(String),
     NoMetadata,
+    /// The source is a restore drill.
+    Drill,
     /// A directory or a backup, with the time of its end.
     Files(String),
     /// An observer follows the files of a node.
@@ -74,7 +78,7 @@ impl Doubt {
         match self {
             Self::NoMetadata | Self::LacksRecords | Self::TooNew => true,
             Self::OldView(_) | Self::HiddenTopics | Self::FailedSource => true,
-            Self::NotReady(_) | Self::Files(_) | Self::Mirror => false,
+            Self::NotReady(_) | Self::Drill | Self::Files(_) | Self::Mirror => false,
             Self::HiddenAcls | Self::NoReport(_) | Self::Behind => false,
         }
     }
@@ -85,6 +89,7 @@ impl Doubt {
         Some(match self {
             Self::NotReady(text) | Self::OldView(text) | Self::NoReport(text) => text,
             Self::NoMetadata => "The metadata is unknown.",
+            Self::Drill => DRILL_CAVEAT,
             Self::Files(_) => {
                 "A log directory shows neither the state of the quorum nor later changes; use \
                  --bootstrap-controller."
@@ -112,7 +117,7 @@ impl Doubt {
             }
             Self::HiddenAcls => Some("the brokers do not list the ACLs"),
             Self::Files(_) | Self::Mirror | Self::TooNew | Self::FailedSource => None,
-            Self::HiddenTopics | Self::NoReport(_) | Self::Behind => None,
+            Self::Drill | Self::HiddenTopics | Self::NoReport(_) | Self::Behind => None,
         }
     }
 }
@@ -164,6 +169,7 @@ impl Observation {
         let status = self.status.as_deref();
 
         let mut all = Vec::from_iter(self.why_not_ready().map(Doubt::NotReady));
+        all.extend(source.is_drill.then_some(Doubt::Drill));
         match &source.kind {
             SourceKind::Log => {}
             SourceKind::Nothing => all.push(Doubt::NoMetadata),
@@ -230,6 +236,7 @@ impl Observation {
     pub fn staleness(&self) -> Option<String> {
         self.doubts().into_iter().find_map(|doubt| match doubt {
             Doubt::Files(text) | Doubt::OldView(text) => Some(text),
+            Doubt::Drill => Some(DRILL_CAVEAT.to_owned()),
             _ => None,
         })
     }

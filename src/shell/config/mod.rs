@@ -16,6 +16,7 @@ mod authorizer;
 mod build;
 mod checks;
 pub mod client;
+mod drill;
 pub mod exporter;
 mod exposure;
 mod finding;
@@ -234,7 +235,13 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
     let origins = std::mem::take(&mut source.origins);
     let redaction = std::mem::take(&mut source.redaction);
     let joined_secrets = std::mem::take(&mut source.joined_secrets);
-    let (values, mut findings) = read_values(source, environment);
+    let mut findings = providers::resolve(&mut source.pairs, environment);
+
+    let drill_note = match purpose {
+        Purpose::Start => drill::isolate(&mut source.pairs, &origins),
+        Purpose::Storage => None,
+    };
+    let values = read_values(source, &mut findings);
 
     if purpose == Purpose::Start
         && let Some(finding) = checks::broker_file(&values)
@@ -249,7 +256,12 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
     findings.extend(unused::note(unused_names, &redaction));
 
     let is_java = jvm::command_line().is_some();
-    let exporter = exporter::find(&values, jvm::options(), is_java, &mut findings);
+    let mut exporter = None;
+    match drill_note {
+        // The exporter's port is that of the real controller.
+        Some(note) => findings.push(note),
+        None => exporter = exporter::find(&values, jvm::options(), is_java, &mut findings),
+    }
     values.provided().hide(&mut findings);
 
     if purpose == Purpose::Storage {
@@ -278,19 +290,18 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
     }
 }
 
-fn read_values(source: Source, environment: Environment<'_>) -> (values::Values, Vec<Finding>) {
+fn read_values(source: Source, findings: &mut Vec<Finding>) -> values::Values {
     let mut pairs = source.pairs;
-    let mut findings = providers::resolve(&mut pairs, environment);
     findings.extend(kafka_3::drop_empty_values(&mut pairs));
-    let values = values::Values::read(pairs, &mut findings);
-    values.check_required(&mut findings);
+    let values = values::Values::read(pairs, findings);
+    values.check_required(findings);
 
     for key in source.duplicates {
         let rule = "is set more than once; the last value is used";
         let fix = "remove the other lines";
         findings.push(values.finding(Severity::Warning, &key, rule, fix));
     }
-    (values, findings)
+    values
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use kraftd_common::reason::CallStep;
@@ -20,11 +22,24 @@ use crate::net::Stream;
 const PROBES_MAX: u32 = 5;
 const PROBE_PAUSE: Duration = Duration::from_secs(2);
 
+static IS_ISOLATED: AtomicBool = AtomicBool::new(false);
+
+/// Makes all further connections and port probes of this process to Kafka nodes fail. A restore
+/// drill starts without the address of any node, but a client can register one.
+pub fn forbid_connections() {
+    IS_ISOLATED.store(true, Relaxed);
+}
+
 /// Tries the addresses in order, each for its share of the time.
 pub(in crate::client) async fn connect(
     addresses: &[SocketAddr],
     deadline: Instant,
 ) -> Result<TcpStream, PeerError> {
+    if IS_ISOLATED.load(Relaxed) {
+        let text = "a restore drill connects to no other node".to_owned();
+        return Err(PeerError::new(CallFault::Silent, text).at(CallStep::Connect));
+    }
+
     // `Closed` only if all addresses refuse the connection.
     let mut fault = CallFault::Closed;
     let mut reasons = Vec::new();

@@ -49,6 +49,7 @@ use tokio::task::AbortHandle;
 pub use self::connection::Connection;
 use self::connector::Connector;
 pub use self::describe::{Cluster, Features, Settings};
+pub use self::dial::forbid_connections;
 pub use self::elections::Changes;
 pub use self::errors::PeerError;
 pub use self::port::{Port, Service, Unusable, explain_broker, visit};

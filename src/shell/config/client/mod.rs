@@ -150,6 +150,9 @@ impl ClientConfig {
     pub fn read(options: &ClientOptions<'_>) -> Result<Self, ClientConfigError> {
         let overrides = Override::of_arguments(options.overrides);
         let mut source = read_source(options.file, &overrides)?;
+
+        // The config of a drill leads to the drill, and not to the real voters that it lists.
+        super::drill::isolate(&mut source.pairs, &source.origins);
         if options.is_offline {
             let pairs = &mut source.pairs;
             pairs.retain(|key, _| !SELECTORS.contains(&key.as_str()));
