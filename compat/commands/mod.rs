@@ -2,6 +2,7 @@
 
 mod audit;
 mod client_view;
+mod drill;
 mod first_run;
 mod history;
 mod leftovers;

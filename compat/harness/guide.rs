@@ -9,6 +9,7 @@ use std::{fs, thread};
 
 use super::driver::Driver;
 use super::java::{shell, tool_script};
+use super::machine::Machine;
 use super::process::{Ended, Server, run};
 
 /// Runs the script in the shell's next argument, and ends it in time: the guide's commands can
@@ -88,6 +89,12 @@ impl GuideShell {
         variables
             .iter()
             .fold(self, |shell, (name, value)| shell.with(name, *value))
+    }
+
+    /// Runs all commands on this machine.
+    pub(crate) fn on(self, machine: &Machine) -> Self {
+        let variables = machine.variables().into_iter();
+        variables.fold(self, |shell, (name, value)| shell.with(name, value))
     }
 
     /// A script with a time limit, which fails at the first error or unset variable.

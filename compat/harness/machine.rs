@@ -1,6 +1,7 @@
 //! The disk, the resolver and the wall clock of one node, which a test can make sick. The node's
-//! process gets the library of `compat/preload`.
+//! process gets the library of `compat/preload`, which also records its connections.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -16,7 +17,9 @@ const CLOCK_SECONDS: u64 = 16;
 const SYNCS: u64 = 24;
 const FILES_MS: u64 = 32;
 const PREFIX: u64 = 40;
-const BYTES: u64 = PREFIX + 4096;
+const CONTACTED_PORTS: u64 = PREFIX + 4096;
+const PORT_COUNT: usize = 65_536;
+const BYTES: u64 = CONTACTED_PORTS + PORT_COUNT as u64;
 
 static LIBRARY: LazyLock<PathBuf> = LazyLock::new(|| {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/preload/lib.rs");
@@ -47,8 +50,26 @@ impl Machine {
 
     /// Makes the command run on this machine.
     pub(super) fn host(&self, command: &mut Command) {
-        command.env("LD_PRELOAD", &*LIBRARY);
-        command.env("SICK_MACHINE", &self.path);
+        command.envs(self.variables());
+    }
+
+    /// The environment variables that put a process on this machine.
+    pub(super) fn variables(&self) -> [(&str, &Path); 2] {
+        [("LD_PRELOAD", &LIBRARY), ("SICK_MACHINE", &self.path)]
+    }
+
+    /// The ports, on any host, to which a process on this machine has tried to connect.
+    #[track_caller]
+    pub(crate) fn contacted_ports(&self) -> BTreeSet<u16> {
+        self.expect_in_control();
+        let mut marks = vec![0; PORT_COUNT];
+        let read = self.file.read_exact_at(&mut marks, CONTACTED_PORTS);
+        read.expect("a file");
+
+        let ports = 0..=u16::MAX;
+        ports
+            .filter(|port| marks[usize::from(*port)] != 0)
+            .collect()
     }
 
     /// Each sync takes that long.

@@ -1,4 +1,5 @@
-//! A library for `LD_PRELOAD` that makes one process's disk, resolver and wall clock sick.
+//! A library for `LD_PRELOAD` that makes one process's disk, resolver and wall clock sick, and
+//! records where the process connects to.
 //!
 //! `compat/harness/machine.rs` compiles it, and changes the numbers in the file `SICK_MACHINE`
 //! while the process runs. It is no part of the package, which forbids `unsafe`.
@@ -27,6 +28,8 @@ struct Controls {
     files_ms: AtomicI64,
     /// The start of the paths of those files, up to a zero.
     prefix: [AtomicU8; 4096],
+    /// For each port, 1 once the process has tried to connect to it, on any host.
+    contacted_ports: [AtomicU8; 65_536],
 }
 
 /// `struct timespec`
@@ -34,6 +37,13 @@ struct Controls {
 pub struct Time {
     seconds: c_long,
     nanoseconds: c_long,
+}
+
+/// The beginning of `struct sockaddr_in` and of `struct sockaddr_in6`.
+#[repr(C)]
+pub struct SocketAddress {
+    family: u16,
+    port: [u8; 2],
 }
 
 /// `RTLD_NEXT`
@@ -44,6 +54,8 @@ const WALL_CLOCKS: [c_int; 2] = [0, 5];
 const READ_WRITE: c_int = 3;
 /// `EAI_NONAME`
 const UNKNOWN_NAME: c_int = -2;
+/// `AF_INET` and `AF_INET6`
+const IP_FAMILIES: [u16; 2] = [2, 10];
 /// `MAP_SHARED`
 const SHARED: c_int = 1;
 
@@ -202,4 +214,20 @@ pub unsafe extern "C" fn getaddrinfo(
     }
     // SAFETY: the type and the arguments are those of this function.
     unsafe { original::<Function>(c"getaddrinfo")(host, service, hints, found) }
+}
+
+/// # Safety
+/// As in the C library.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn connect(socket: c_int, to: *const SocketAddress, bytes: u32) -> c_int {
+    type Function = unsafe extern "C" fn(c_int, *const SocketAddress, u32) -> c_int;
+    // SAFETY: each address has a family, and those of IP have a port. The type and the arguments
+    // are those of this function.
+    unsafe {
+        if IP_FAMILIES.contains(&(*to).family) {
+            let port = u16::from_be_bytes((*to).port);
+            controls().contacted_ports[usize::from(port)].store(1, Relaxed);
+        }
+        original::<Function>(c"connect")(socket, to, bytes)
+    }
 }
