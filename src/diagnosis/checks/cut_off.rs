@@ -111,11 +111,11 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
     }
 
     // The broker's list of controllers is right if it leads to another quorum that serves it.
-    let if_no_other_quorum = |correction: String| {
+    let if_no_other_quorum = |correction: &str| {
         if !subject.facts.rules_out_other_quorum(id) {
             AWAIT_EVIDENCE_ADVICE.to_owned()
         } else if is_fetching(subject, id) {
-            correction
+            correction.to_owned()
         } else {
             format!("{correction} {RESTORED_QUORUM_WARNING}")
         }
@@ -124,12 +124,14 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
     // A broker whose `controller.quorum.voters` lacks the leader can still fetch metadata, but
     // cannot start again. So the list must be corrected before a restart.
     if let Some(leader) = unlisted_leader(subject, id) {
-        return if_no_other_quorum(format!(
-            "Its {QUORUM_VOTERS_KEY} lacks the active controller, voter {leader}. Copy that config \
-             from a controller's server.properties, and only then restart the broker: with its \
-             present list, it cannot start. Its controlled shutdown waits for that controller, so \
-             the stop may need SIGKILL."
-        ));
+        let fix = if_no_other_quorum(
+            "Copy that config from a controller's server.properties, and only then restart the \
+             broker: with its present list, it cannot start. Its controlled shutdown waits for \
+             that controller, so the stop may need SIGKILL.",
+        );
+        return format!(
+            "Its {QUORUM_VOTERS_KEY} lacks the active controller, voter {leader}. {fix}"
+        );
     }
 
     // In a static quorum, the broker sends heartbeats to the address in its controller list. In a
@@ -141,11 +143,14 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
         && !property.is_empty()
         && !property.contains(&address)
     {
-        return if_no_other_quorum(format!(
-            "Its server.properties has {property}, but the active controller is at {address}. If \
-             no address in that list leads to that controller, correct the list, and restart the \
-             broker. Otherwise read the broker's log, and check its network to that controller."
-        ));
+        let fix = if_no_other_quorum(
+            "If no address in that list leads to that controller, correct the list, and restart \
+             the broker. Otherwise read the broker's log, and check its network to that \
+             controller.",
+        );
+        return format!(
+            "Its server.properties has {property}, but the active controller is at {address}. {fix}"
+        );
     }
 
     if is_fetching {

@@ -107,6 +107,8 @@ struct Shared {
     /// The port of the active controller.
     leader: Mutex<u16>,
     metadata_end: AtomicI64,
+    /// Where the metadata of a broker ends once it is cut off.
+    end_at_cut_off: AtomicI64,
     has_ended: AtomicBool,
     has_cut_off: AtomicBool,
     /// Changes how each broker answers.
@@ -135,6 +137,8 @@ impl Brokers {
     }
 
     pub(super) fn cut_off(&self) {
+        let end = self.shared.metadata_end.load(Relaxed);
+        self.shared.end_at_cut_off.store(end, Relaxed);
         self.shared.has_cut_off.store(true, Relaxed);
     }
 
@@ -181,6 +185,7 @@ impl Shared {
             brokers: brokers.to_vec(),
             leader: Mutex::new(leader),
             metadata_end: AtomicI64::new(0),
+            end_at_cut_off: AtomicI64::new(0),
             has_ended: AtomicBool::new(false),
             has_cut_off: AtomicBool::new(false),
             change: Mutex::new(|_| ()),
@@ -358,6 +363,8 @@ impl Shared {
             })))
             .with_finalized_features_epoch(if own.is_stale {
                 1
+            } else if own.is_cut_off && self.has_cut_off.load(Relaxed) {
+                self.end_at_cut_off.load(Relaxed)
             } else if own.is_ahead {
                 1 << 40
             } else {
