@@ -310,7 +310,7 @@ groups:
 
       - alert: KraftProblem
         # The listed checks have alerts of their own.
-        expr: max by (job, check) (kraftd_findings{severity=~"degraded|unknown", check!~"broker-down|broker-sick|broker-slow|broker-cut-off|disk-filling|producer-flood|authorizer-missing|shared-id|replica-stuck|replica-lagging|followers-lagging|no-candidate|comparing-replicas|reassignment-blocks-writes|stale|incomplete|partial-view|not-ready|certificate|no-leader|commits-stalled|lag|unreachable"}) > 0
+        expr: max by (job, check) (kraftd_findings{severity=~"degraded|unknown", check!~"broker-down|broker-sick|broker-slow|broker-cut-off|disk-filling|producer-flood|authorizer-missing|shared-id|replica-stuck|replica-lagging|followers-lagging|no-candidate|comparing-replicas|reassignment-blocks-writes|stale|incomplete|partial-view|not-ready|certificate|credentials-outdated|no-leader|commits-stalled|lag|unreachable"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -101,6 +101,7 @@ shell/client/brokers/log_ends/extents.rs | the age of messages
 core/raft/extensions/procedures/status.rs | the clock in a node's status
 shell/wire/raft/local_status.rs | the clock in a node's status
 shell/net/oauth/ shell/net/tls/ runtime/security.rs runtime/client.rs | validity periods
+runtime/client_reload.rs | validity periods
 shell/server/login.rs shell/client/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
 observer/source/past.rs cli/history.rs cli/collect/mod.rs | ages of records

@@ -18,8 +18,8 @@ use kraftd_shell::config::client::{
 use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig, Scope, jaas, keys};
 use kraftd_shell::net::{Tls, oauth, wall_clock};
 
+use super::peers;
 use super::security::{self, Secured};
-use super::{client_reload, peers};
 
 /// The default of [`API_TIMEOUT`] in Kafka's tools.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -106,19 +106,6 @@ impl Client {
         self.started
             .call_once(|| self.secured.keep_current(&self.config).detach_all());
         Ok(())
-    }
-
-    /// Keeps this client's credentials current until the process ends, and returns the settings
-    /// that have them. Must be called inside a tokio runtime.
-    pub(super) fn into_running(mut self, on_reload: impl Fn() + Send + 'static) -> PeerSettings {
-        let settings = self.settings.clone();
-        match self.reloaded_file.take() {
-            Some(file) => drop(tokio::spawn(client_reload::follow(file, self, on_reload))),
-            None => self
-                .started
-                .call_once(|| self.secured.keep_current(&self.config).detach_all()),
-        }
-        settings
     }
 
     /// Waits for an OAUTHBEARER token, if the credentials need one and have none that is current.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kraftd_core::types::OneLine;
+use kraftd_shell::client::PeerSettings;
 use kraftd_shell::config::client::ClientConfig;
 use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
 use kraftd_shell::config::{Finding, Scope};
@@ -30,10 +31,23 @@ enum Unusable {
     Failed(anyhow::Error),
 }
 
-/// Keeps the credentials of `client`, which was loaded from `file`, current until the process ends.
-/// New connections of all holders of its settings use them; open connections stay. `on_reload` runs
-/// after each replacement.
-pub(super) async fn follow(file: String, mut client: Client, on_reload: impl Fn()) {
+/// Keeps the credentials of `client` current until the process ends, and returns the settings whose
+/// new connections use them. `on_reload` runs after each reload of its file. Must be called inside
+/// a tokio runtime.
+pub(super) fn keep_current(
+    mut client: Client,
+    on_reload: impl Fn() + Send + 'static,
+) -> PeerSettings {
+    let settings = client.settings.clone();
+    if let Some(file) = client.reloaded_file.take() {
+        tokio::spawn(follow(file, client, on_reload));
+    } else {
+        client.secured.keep_current(&client.config).detach_all();
+    }
+    settings
+}
+
+async fn follow(file: String, mut client: Client, on_reload: impl Fn()) {
     let in_use = client.settings.outgoing.clone();
     let mut _renewals = client.secured.keep_current(&client.config);
     let mut last_warning = None;
@@ -51,7 +65,7 @@ pub(super) async fn follow(file: String, mut client: Client, on_reload: impl Fn(
                 _renewals = client.secured.keep_current(&client.config);
                 last_warning = None;
                 on_reload();
-                tracing::info!("Reloaded {BROKER_CLIENT_CONFIG} from {}", OneLine(&file));
+                tracing::info!("Reloaded the client config {}", OneLine(&file));
             }
             // The next round tries again, because the file may name a keystore that is yet to come.
             Err(why) => {

@@ -221,7 +221,7 @@ impl Start<'_> {
         let peer_settings = peers::settings(config, &ports, secured.security.clone());
         let brokers = self.logins.brokers.map(|client| {
             let core = sender.clone();
-            client.into_running(move || {
+            client_reload::keep_current(client, move || {
                 core.send(Event::BrokerCredentialsChanged);
             })
         });

@@ -11,7 +11,7 @@ use crate::harness::{Builder, Kind, OLDEST, Voters, phrase, release, until};
 use crate::quorum::messages::producing::{BROKERS, Produced, start_producer};
 
 const NEW_USER: &str = "nodes";
-const RELOADED: &str = phrase("Reloaded kraftd.broker.client.config");
+const RELOADED: &str = phrase("Reloaded the client config");
 const KEPT: &str = phrase("so the old credentials stay in use");
 
 #[runs::in_ci]
@@ -164,7 +164,7 @@ impl Site {
         self.until_reported(&format!("{rejection} A failover"));
         self.until_reported(&format!("{rejection} New connections between the voters"));
         let text = self.until_answer(leader, "no");
-        assert!(text.contains("may cut a broker off"), "{text}");
+        assert!(text.contains(phrase("may cut a broker off")), "{text}");
         self.until_answer(follower, "yes");
         self.until_answer(BROKERS[0], "yes");
 
@@ -232,7 +232,7 @@ impl Site {
 
         let leader = self.leader();
         let text = self.until_answer(leader, "no");
-        assert!(text.contains("unable to form a majority"), "{text}");
+        assert!(text.contains(phrase("unable to form a majority")), "{text}");
         self.roll(&controllers);
         self.follow(UNTIL_HEALTHY, &[]);
     }

@@ -1,8 +1,9 @@
 //! Finds the nodes whose credentials may no longer pass, by combining the controllers' reports.
 //!
 //! Every broker and voter is connected to the leader, so the leader knows their credentials. Each
-//! kraftd voter knows its own truststore. It also knows better than the leader what it would present
-//! itself, because it reloads its keystore, and can compare its password with the SCRAM credential.
+//! kraftd voter knows its own truststore. It also knows better than the leader what it would
+//! present itself, because it reloads its keystore, and can compare its password with the SCRAM
+//! credential.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -21,7 +21,7 @@
 //!    * one of the nodes is fenced, runs, and cannot be asked whether it serves;
 //!    * a broker's list of controllers would probably lead to no running voter, but has addresses
 //!      that could not be tested;
-//!    * the quorum's leader changes, and the SCRAM credential of such a broker or voter has changed;
+//!    * the quorum's leader changes, and the SCRAM credential of such a node has changed;
 //!    * the metadata comes from the brokers, and may lack topics or configs;
 //!    * a partition depends on a `min.insync.replicas` that kraftd does not know;
 //!    * a partition depends on another broker that may have died or stalled, or whose disk is

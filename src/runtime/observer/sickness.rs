@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use crate::observer::source::live::Live;
 use crate::runtime::client::Client;
+use crate::runtime::client_reload;
 use crate::runtime::logins::broker_client;
 use crate::runtime::meter::Duty;
 
@@ -125,7 +126,7 @@ async fn run(
 
     let duty = Duty {
         settings: client.map_or_else(PeerSettings::for_brokers, |client| {
-            client.into_running(|| ())
+            client_reload::keep_current(client, || ())
         }),
         listener,
         has_http: true,

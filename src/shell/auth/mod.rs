@@ -15,6 +15,7 @@ mod scram;
 pub(crate) mod tests;
 
 use std::fmt;
+use std::sync::Arc;
 
 pub use client::ClientLogin;
 pub use error::{AccountName, SaslClientError, SaslServerError};
@@ -74,7 +75,7 @@ pub struct Login {
     /// When the credential expires, if it does.
     pub expires_at: Option<Timestamp>,
     /// The stored credential that a SCRAM user has proven.
-    pub scram: Option<ScramLogin>,
+    pub scram: Option<Arc<ScramLogin>>,
 }
 
 /// The SCRAM credential of a user, as it was at an authentication.

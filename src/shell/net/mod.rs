@@ -13,5 +13,5 @@ mod tls;
 pub use self::clock::wall_clock;
 pub use self::connect_error::TlsFailure;
 pub use self::stream::Stream;
-pub(crate) use self::tls::ClientCertificate;
+pub(crate) use self::tls::standing::ClientCertificate;
 pub use self::tls::{AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz};

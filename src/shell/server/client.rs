@@ -62,6 +62,7 @@ impl Peer {
             && (scram.is_some() || self.certificate.is_some())
         {
             link.set_credentials(Presented {
+                kind: link.kind,
                 listener: Arc::clone(&self.listener),
                 certificate: self.certificate.clone(),
                 scram: scram.cloned(),

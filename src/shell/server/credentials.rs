@@ -10,44 +10,54 @@ use kraftd_core::types::credentials::{
 use kraftd_core::types::{NodeId, quote};
 use rustls::pki_types::UnixTime;
 
-use super::links::LinkKind;
 use super::security::Security;
 use crate::auth::ScramLogin;
 use crate::lock;
 use crate::net::ClientCertificate;
 
+/// The share of the credentials in a node's status, which a reader drops as a whole if it is too
+/// large. It is enough for 10,000 brokers of one CA, or 500 with a self-signed certificate each.
+const REPORTED_BYTES_MAX: usize = 48 * 1024;
+
+/// What a node uses a connection for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LinkKind {
+    Heartbeats = 0,
+    Fetches = 1,
+}
+
 /// What the client of one connection has authenticated with.
 pub(crate) struct Presented {
+    pub(crate) kind: LinkKind,
     pub(crate) listener: Arc<str>,
     pub(crate) certificate: Option<Arc<ClientCertificate>>,
-    pub(crate) scram: Option<ScramLogin>,
+    pub(crate) scram: Option<Arc<ScramLogin>>,
 }
 
 /// The authentications on each node's heartbeat and fetch connections, the oldest first. An entry
 /// ends with its connection.
 #[derive(Clone, Default)]
-pub struct NodeAuthentications(Arc<Mutex<BTreeMap<NodeId, Vec<(LinkKind, Weak<Presented>)>>>>);
+pub struct NodeAuthentications(Arc<Mutex<BTreeMap<NodeId, Vec<Weak<Presented>>>>>);
 
 impl NodeAuthentications {
-    pub(crate) fn add(&self, node: NodeId, kind: LinkKind, presented: &Arc<Presented>) {
+    pub(crate) fn add(&self, node: NodeId, presented: &Arc<Presented>) {
         let mut nodes = lock(&self.0);
         let authentications = nodes.entry(node).or_default();
-        authentications.push((kind, Arc::downgrade(presented)));
+        authentications.push(Arc::downgrade(presented));
     }
 
     /// The authentications of the open connections, the newest of each node first. Forgets the
     /// others.
-    fn open(&self) -> Vec<(NodeId, Vec<(LinkKind, Arc<Presented>)>)> {
+    fn open(&self) -> Vec<(NodeId, Vec<Arc<Presented>>)> {
         let mut nodes = lock(&self.0);
         nodes.retain(|_, authentications| {
-            authentications.retain(|(_, presented)| presented.strong_count() > 0);
+            authentications.retain(|presented| presented.strong_count() > 0);
             !authentications.is_empty()
         });
 
         Vec::from_iter(nodes.iter().map(|(node, authentications)| {
             let newest_first = authentications.iter().rev();
-            let open = newest_first.filter_map(|(kind, weak)| Some((*kind, weak.upgrade()?)));
-            (*node, open.collect())
+            (*node, newest_first.filter_map(Weak::upgrade).collect())
         }))
     }
 }
@@ -99,11 +109,8 @@ impl CredentialReview {
 
         let listeners = self.security.tls();
         let truststores = listeners.filter_map(|(name, tls)| tls.truststore_digest(name));
-        let in_use = users
-            .into_iter()
-            .map(|(credential, nodes)| CredentialUse { nodes, credential });
         CredentialReport {
-            in_use: in_use.collect(),
+            in_use: most_important(users, self.node_id),
             truststores: truststores.collect(),
         }
     }
@@ -138,7 +145,7 @@ impl CredentialReview {
     /// The credentials of one node, whose newest authentication comes first.
     fn of_connections(
         &self,
-        authentications: &[(LinkKind, Arc<Presented>)],
+        authentications: &[Arc<Presented>],
         image: Option<&Image>,
         now: UnixTime,
     ) -> Vec<Credential> {
@@ -147,8 +154,8 @@ impl CredentialReview {
         // A broker can reload the keystore of one kind of connection and keep that of the other.
         // Older connections of a kind may be left over from a host that has crashed.
         for kind in [LinkKind::Heartbeats, LinkKind::Fetches] {
-            let newest = authentications.iter().find(|(other, _)| *other == kind);
-            if let Some((_, presented)) = newest
+            let newest = authentications.iter().find(|other| other.kind == kind);
+            if let Some(presented) = newest
                 && let Some(certificate) = &presented.certificate
                 && let Some(tls) = self.security.of(&presented.listener).tls
             {
@@ -157,7 +164,7 @@ impl CredentialReview {
         }
 
         // A process has one password, so its newest authentication speaks for all its connections.
-        if let (Some((_, presented)), Some(image)) = (authentications.first(), image)
+        if let (Some(presented), Some(image)) = (authentications.first(), image)
             && let Some(proven) = &presented.scram
         {
             let key = (proven.user.clone(), proven.mechanism.id());
@@ -175,11 +182,50 @@ impl CredentialReview {
     }
 }
 
+/// The entries that fit a report: those of this node first, and then those with a fault.
+fn most_important(users: BTreeMap<Credential, Vec<NodeId>>, own_id: NodeId) -> Vec<CredentialUse> {
+    let entries = users.into_iter();
+    let mut entries =
+        Vec::from_iter(entries.map(|(credential, nodes)| CredentialUse { nodes, credential }));
+    entries.sort_by_key(|entry| {
+        let is_own = entry.nodes.first() == Some(&own_id);
+        (!is_own, entry.credential.state.is_accepted())
+    });
+
+    let mut bytes = 0;
+    entries.retain(|CredentialUse { nodes, credential }| {
+        bytes += size_of_val(&nodes[..]) + size_of_val(&credential.authorities[..]);
+        bytes += credential.listener.len() + credential.name.len();
+        bytes <= REPORTED_BYTES_MAX
+    });
+    entries
+}
+
 fn scram_credential(listener: &str, user: &str, state: CredentialState) -> Credential {
     Credential {
         listener: listener.to_owned(),
         name: quote(user),
         state,
         authorities: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_report_keeps_the_own_credentials_and_the_faults() {
+        let entry = |id: i32, state| {
+            let credential = scram_credential("CONTROLLER", &format!("user-{id}"), state);
+            (credential, vec![NodeId(id)])
+        };
+        let accepted = (0..10_000).map(|id| entry(id, CredentialState::PasswordAccepted));
+        let users = accepted.chain([entry(10_000, CredentialState::UserRemoved)]);
+
+        let reported = most_important(users.collect(), NodeId(9_999));
+        assert!((1_000..5_000).contains(&reported.len()));
+        assert_eq!(reported[0].nodes, [NodeId(9_999)]);
+        assert_eq!(reported[1].nodes, [NodeId(10_000)]);
     }
 }

@@ -8,19 +8,12 @@ use kraftd_core::types::NodeId;
 use kraftd_core::{controller, raft};
 
 use super::core::{Core, Request};
-use super::credentials::{NodeAuthentications, Presented};
+use super::credentials::{LinkKind, NodeAuthentications, Presented};
 use crate::lock;
 
-/// One pair for a broker's heartbeat connections and one for its fetch connections: how many are
-/// open, and whether the broker closed the last one.
+/// One pair for each [`LinkKind`]: how many of a broker's connections are open, and whether the
+/// broker closed the last one.
 type Counts = [(usize, bool); 2];
-
-/// What a node uses a connection for. The number is the position in [`Counts`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LinkKind {
-    Heartbeats = 0,
-    Fetches = 1,
-}
 
 #[derive(Clone, Default)]
 pub(crate) struct Links {
@@ -34,7 +27,7 @@ pub(crate) struct Link {
     links: Links,
     core: Arc<dyn Core>,
     broker: NodeId,
-    kind: LinkKind,
+    pub(crate) kind: LinkKind,
     /// Keeps the connection's entry in [`Links::authentications`] alive.
     presented: Option<Arc<Presented>>,
     is_closed_by_broker: bool,
@@ -72,8 +65,7 @@ impl Link {
     /// Records the credentials of the connection, in place of those of an earlier authentication.
     pub(crate) fn set_credentials(&mut self, presented: Presented) {
         let presented = self.presented.insert(Arc::new(presented));
-        let authentications = &self.links.authentications;
-        authentications.add(self.broker, self.kind, presented);
+        self.links.authentications.add(self.broker, presented);
     }
 
     /// Ends the link after a read has found the end of the stream, or `error`. A timeout does not

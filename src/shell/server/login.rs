@@ -68,7 +68,7 @@ struct Session {
     mechanism: String,
     /// When the session expires.
     ends: Option<Instant>,
-    scram: Option<ScramLogin>,
+    scram: Option<Arc<ScramLogin>>,
 }
 
 /// The result of processing one SASL token of the client.
@@ -241,7 +241,7 @@ impl LoginState {
     }
 
     /// The SCRAM credential that the client has proven in its last login.
-    pub(crate) fn scram(&self) -> Option<&ScramLogin> {
+    pub(crate) fn scram(&self) -> Option<&Arc<ScramLogin>> {
         self.session.as_ref()?.scram.as_ref()
     }
 

@@ -152,7 +152,7 @@ impl Safeguards {
         draft.records
     }
 
-    /// Schedules a new check of our credentials on the brokers, which may have refused the old ones.
+    /// Schedules a check of our new credentials, because brokers may have refused the old ones.
     pub(crate) fn on_new_credentials(&mut self) {
         self.comparisons.access.reset_credentials_check_backoffs();
     }

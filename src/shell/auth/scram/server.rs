@@ -176,11 +176,11 @@ impl Server {
             }
             _ if !is_proven => return Err(SaslServerError::WrongPassword(name).into()),
             Account::User(user, credential) => Login {
-                scram: Some(ScramLogin {
+                scram: Some(Arc::new(ScramLogin {
                     user: user.clone(),
                     mechanism: self.mechanism,
                     credential,
-                }),
+                })),
                 ..Login::of_user(user, None)
             },
             Account::Token(token) => Login {

@@ -1,5 +1,6 @@
 //! TLS for both directions of a listener's connections, with Kafka's `ssl.*` configs.
 
+mod authority;
 mod changes;
 mod constraints;
 mod error;
@@ -18,7 +19,7 @@ mod self_test;
 mod settings;
 mod signature;
 mod sources;
-mod standing;
+pub(super) mod standing;
 mod trust;
 mod verify;
 mod words;
@@ -35,7 +36,6 @@ use reload::Watch;
 use rustls::pki_types::{ServerName, UnixTime};
 pub use self_test::SelfTest;
 use settings::Usage;
-pub(crate) use standing::ClientCertificate;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use words::Role;

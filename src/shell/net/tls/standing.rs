@@ -1,4 +1,4 @@
-//! Whether a certificate that is in use would still pass a handshake, here and at other controllers.
+//! Whether a certificate that is in use would still pass a handshake, here and at other voters.
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -6,8 +6,8 @@ use std::time::Duration;
 use kraftd_core::types::credentials::{AuthorityId, Credential, CredentialState, TruststoreDigest};
 use kraftd_core::types::quote;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use sha2::{Digest as _, Sha256};
 
+use super::authority::{key_id, name_id};
 use super::trust::Trust;
 use super::words::{Cause, Role};
 use super::{Tls, signature};
@@ -154,32 +154,11 @@ fn authorities_of(chain: &[Certificate<'_>], known_trusts: &[&Trust]) -> Vec<Aut
         match signers.next() {
             Some(signer) => ids.push(key_id(&signer)),
             None if is_issuer_in_chain => {}
-            None => ids.push(hash(&certificate.issuer.canonical, &[])),
+            None => ids.push(name_id(&certificate.issuer)),
         }
     }
 
     ids.sort_unstable();
     ids.dedup();
     ids
-}
-
-/// Both ids under which a truststore contains `certificate`.
-pub(super) fn trusted_ids(certificate: &Certificate<'_>) -> [AuthorityId; 2] {
-    [
-        key_id(certificate),
-        hash(&certificate.subject.canonical, &[]),
-    ]
-}
-
-fn key_id(certificate: &Certificate<'_>) -> AuthorityId {
-    hash(&certificate.subject.canonical, certificate.key.raw)
-}
-
-fn hash(name: &[String], key: &[u8]) -> AuthorityId {
-    let digest = Sha256::new()
-        .chain_update(name.join(","))
-        .chain_update(key)
-        .finalize();
-    let first_bytes = digest.first_chunk().copied().unwrap_or_default();
-    AuthorityId(i64::from_be_bytes(first_bytes))
 }

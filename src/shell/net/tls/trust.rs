@@ -11,7 +11,7 @@ use rustls::DistinguishedName;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::standing::trusted_ids;
+use super::authority::{key_id, name_id};
 use super::words::{Cause, Rejection, Role, date};
 use super::{outdated, path, signature};
 use crate::pki::{Certificate, KeyType, Name};
@@ -56,7 +56,7 @@ impl Trust {
         let mut authorities = Vec::new();
         for der in trusted {
             if let Ok(certificate) = Certificate::parse(der) {
-                authorities.extend(trusted_ids(&certificate));
+                authorities.extend([key_id(&certificate), name_id(&certificate.subject)]);
                 let subject = certificate.subject;
                 subjects.insert(subject.raw);
                 let named = certificates.entry(subject.canonical);
