@@ -82,7 +82,8 @@ fn run_cron_job(cluster: &Cluster, crontab: &str, minute: u32) -> Ended {
 
     let mut shell = Command::new("/bin/sh");
     shell.env_clear().env("HOME", cluster.path("home"));
-    shell.env("PATH", line_after("PATH=").expect("a PATH"));
+    let settings = crontab.lines().filter(|line| !line.contains(" * * * * "));
+    shell.envs(settings.filter_map(|line| line.split_once('=')));
     run(shell.current_dir(cluster.path("home")).args(["-c", job]))
 }
 

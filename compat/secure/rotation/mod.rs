@@ -4,7 +4,8 @@
 mod site;
 
 use self::site::{
-    OPERATOR, QUERIER, SET_PASSWORD, Site, TIMEOUT, Trusted, UNTIL_HEALTHY, UNTIL_PROTECTED,
+    OPERATOR, QUERIER, RETIRE_PASSWORD, SET_PASSWORD, Site, TIMEOUT, Trusted, UNTIL_HEALTHY,
+    UNTIL_PROTECTED,
 };
 use crate::harness::security::{Protocol, USERS, password};
 use crate::harness::{Builder, Kind, OLDEST, Voters, phrase, release, until};
@@ -61,9 +62,8 @@ fn rotations_by_the_guide_fence_no_broker_and_lose_no_message() {
     end_step(&mut site);
 
     // Each restart fences its broker once.
-    let history = site.kraftd(&["history", "--type", "broker"]).out;
-    let is_fencing = |line: &&str| line.contains(" fenced") && !line.contains("registered");
-    let fencings = history.lines().filter(is_fencing);
+    let history = site.output_of("history --type broker");
+    let fencings = history.matches(r#""before":{"fenced":false"#);
     assert_eq!(fencings.count(), site.broker_restarts, "{history}");
     let brokers = site.bootstrap();
     produced.expect_kept(&mut site.driver, &brokers);
@@ -71,7 +71,8 @@ fn rotations_by_the_guide_fence_no_broker_and_lose_no_message() {
 
 #[runs::in_long_form]
 fn plain_passwords_are_rotated_with_three_restarts() {
-    let builder = Builder::quorum(Voters::Static, &[Kind::Kraftd; 3]).sole_broker(release());
+    let builder =
+        Builder::quorum(Voters::Static, &[Kind::Kraftd; 3]).brokers(release(), &BROKERS[..1]);
     let version = release().rsplit_once('.').expect("a release").0;
     let builder = builder.default_timeouts().secured(Protocol::Plain);
     let mut cluster = builder.launch(&["--release-version", version]);
@@ -193,14 +194,16 @@ impl Site {
         end_step(self);
 
         for user in ["broker", "controller-1", "controller-2", "controller-3"] {
-            self.delete_password(user);
+            self.follow(RETIRE_PASSWORD, &[("OLD_USER", user)]);
         }
+        // After a deletion of the users, this start could fail.
+        self.roll(&BROKERS[..1]);
         end_step(self);
     }
 
     fn delete_the_old_user_too_early(&mut self) {
         let leader = self.leader();
-        self.delete_password("broker");
+        self.delete_user("broker");
         self.until_reported("Brokers 100, 101, 102 use the SCRAM user 'broker', whose credentials");
         self.until_answer(leader, "no");
 

@@ -19,7 +19,7 @@ pub(super) const CAN_STOP: Block = block(PAGE, "# Rotate credentials", 0);
 pub(super) const UNTIL_HEALTHY: Block = block(PAGE, "# Rotate credentials", 1);
 const REPLACE_STORE: Block = block(PAGE, "Change the CA", 0);
 pub(super) const SET_PASSWORD: Block = block(PAGE, "Rotate a SCRAM password", 0);
-const DELETE_PASSWORD: Block = block(PAGE, "Rotate a SCRAM password", 1);
+pub(super) const RETIRE_PASSWORD: Block = block(PAGE, "Rotate a SCRAM password", 1);
 pub(super) const UNTIL_PROTECTED: Block = block(PAGE, "Rotate the password of a client config", 0);
 const SAVE_PROFILE: Block = block("first-look.md", "Save a profile", 0);
 
@@ -217,10 +217,13 @@ impl Site {
         assert!(matches!(ended.code, Some(0 | 2)), "{ended:?}");
     }
 
-    /// The output of a command with `--json`, or null.
-    pub(super) fn ask(&self, words: &str) -> Value {
-        let ended = self.shell(&[]).run(&format!("kraftd {words} --json"));
-        ended.out.parse().unwrap_or_default()
+    /// The output of a command with `--json`.
+    pub(super) fn output_of(&self, words: &str) -> String {
+        self.shell(&[]).run(&format!("kraftd {words} --json")).out
+    }
+
+    fn ask(&self, words: &str) -> Value {
+        self.output_of(words).parse().unwrap_or_default()
     }
 
     #[track_caller]
@@ -228,9 +231,15 @@ impl Site {
         self.follow(SET_PASSWORD, &[("NEW_USER", user), ("SECRET", password)]);
     }
 
+    /// The guide advises against this.
     #[track_caller]
-    pub(super) fn delete_password(&self, user: &str) {
-        self.follow(DELETE_PASSWORD, &[("OLD_USER", user)]);
+    pub(super) fn delete_user(&self, user: &str) {
+        let script = format!(
+            "kafka-configs.sh --bootstrap-server $BROKER --command-config $BROKER_CLIENT_CONFIG \
+             --alter --entity-type users --entity-name {user} --delete-config SCRAM-SHA-512"
+        );
+        let ended = self.shell(&[]).run(&script);
+        assert_eq!(ended.code, Some(0), "{ended:?}");
     }
 
     #[track_caller]
@@ -299,7 +308,8 @@ impl Site {
 
     #[track_caller]
     pub(super) fn until_unreported(&self) {
-        let is_clear = |status: &Value| status.is_object() && finding(status, CHECK).is_none();
+        let is_clear =
+            |status: &Value| status["verdict"].is_string() && finding(status, CHECK).is_none();
         until_status(TIMEOUT, || self.ask("status"), is_clear);
     }
 
