@@ -9,7 +9,7 @@ use clap::Args;
 use kraftd_common::FailureKind;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::OneLine;
-use kraftd_shell::client::peer::{Port, Service};
+use kraftd_shell::client::peer::{Outgoing, Port, Service};
 use kraftd_shell::config::client::ConfigPlace;
 use kraftd_shell::config::{self, Scope};
 use kraftd_shell::net::http::HttpError;
@@ -84,7 +84,11 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
     let is_silent = Duration::from_millis(clock.now().instant.0) > EXAMINE_TIMEOUT;
     let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
     let tls = tls.flatten();
-    let examine = Port::examine(&address, tls.as_ref(), EXAMINE_TIMEOUT);
+    let own = Outgoing {
+        tls,
+        ..Outgoing::default()
+    };
+    let examine = Port::examine(&address, &own, EXAMINE_TIMEOUT);
     let port = (!is_silent).then(|| network::block_on(examine).ok().flatten());
 
     let message = match port.flatten().and_then(|port| mismatch(&port, is_https)) {

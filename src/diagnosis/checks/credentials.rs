@@ -148,12 +148,11 @@ impl<'a> FaultGroup<'a> {
             CredentialFault::Expired => {
                 format!("Renew the certificate of {nodes}. {apply_certificate}")
             }
-            CredentialFault::UserRemoved => format!(
-                "Put a user that exists into sasl.jaas.config of {nodes}, and {restart}.{way_out}"
-            ),
-            CredentialFault::PasswordWrong | CredentialFault::PasswordChanged => format!(
-                "Put the user's current password into sasl.jaas.config of {nodes}, and \
-                 {restart}.{way_out}"
+            CredentialFault::UserRemoved
+            | CredentialFault::PasswordWrong
+            | CredentialFault::PasswordChanged => format!(
+                "Put a user and a password that are valid now into sasl.jaas.config of {nodes}, \
+                 and {restart}.{way_out}"
             ),
         }
     }

@@ -318,15 +318,14 @@ impl From<PeerError> for QueryFailure {
 /// listener with another protocol only closes the connection, as a stopping broker does.
 async fn tls_mismatch(settings: &PeerSettings, to: &HostPort) -> Option<QueryFailure> {
     let outgoing = settings.outgoing.current();
-    let tls = outgoing.tls.as_ref();
-    let port = Port::examine(to, tls, settings.request_timeout).await?;
+    let port = Port::examine(to, &outgoing, settings.request_timeout).await?;
     let verb = if port.has_tls {
         "needs"
     } else {
         "does not use"
     };
     let text = format!("the listener {verb} TLS{UNLIKE_CLIENT}");
-    (port.has_tls != tls.is_some()).then_some(QueryFailure::Rejected(text))
+    (port.has_tls != outgoing.tls.is_some()).then_some(QueryFailure::Rejected(text))
 }
 
 /// The failure to report if the listener needs SASL and the client has none. Such a listener closes
@@ -336,7 +335,11 @@ async fn missing_login(settings: &PeerSettings, to: &HostPort) -> Option<QueryFa
         return None;
     }
     let connection = Connection::open_limited(settings, to, RESPONSE_BYTES_MAX).await;
-    let offered = timeout(settings.request_timeout, connection.ok()?.mechanisms());
+    let outgoing = settings.outgoing.current();
+    let offered = timeout(
+        settings.request_timeout,
+        connection.ok()?.mechanisms(&outgoing),
+    );
     let offered = offered.await.ok()?.ok().filter(|names| !names.is_empty())?;
     Some(QueryFailure::Rejected(format!(
         "the listener requires SASL authentication with {}{UNLIKE_CLIENT}",

@@ -21,7 +21,7 @@ use super::errors::{PeerError, garbage, late, unserved};
 use super::login;
 use super::protocol::{self, Protocol};
 use super::resolver::{self, Resolver};
-use super::shared::PeerSettings;
+use super::shared::{Outgoing, PeerSettings};
 use super::steps::Steps;
 use crate::config::HostPort;
 use crate::net::{Expiry, Stream};
@@ -168,8 +168,11 @@ impl Connection {
     }
 
     /// Asks for the SASL mechanisms that the other side offers; none if it has no SASL.
-    pub(in crate::client) async fn mechanisms(mut self) -> Result<Vec<String>, PeerError> {
-        login::mechanisms(&mut self.stream).await
+    pub(in crate::client) async fn mechanisms(
+        mut self,
+        own: &Outgoing,
+    ) -> Result<Vec<String>, PeerError> {
+        login::mechanisms(&mut self.stream, own.login.as_deref()).await
     }
 
     pub(super) fn into_ready(self) -> Ready {

@@ -103,13 +103,17 @@ pub(super) async fn log_in(
 /// The mechanisms of the other side; none if it has no SASL. The connection is unusable afterwards.
 pub(super) async fn mechanisms(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    own: Option<&ClientLogin>,
 ) -> Result<Vec<String>, PeerError> {
     let mut calls = Calls {
         stream,
         correlation: 0,
     };
-    // The response lists the offered mechanisms even if PLAIN is not among them.
-    Ok(calls.handshake("PLAIN").await?.1)
+
+    // The response lists the offered mechanisms, whichever one the request names. The other side
+    // reports a mechanism that it lacks as a failed authentication, so we name our own.
+    let mechanism = own.map_or("PLAIN", ClientLogin::mechanism);
+    Ok(calls.handshake(mechanism).await?.1)
 }
 
 fn malformed(fault: ShapeFault) -> PeerError {

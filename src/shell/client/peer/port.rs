@@ -14,7 +14,7 @@ use super::shared::{PeerSettings, protocol_with};
 use super::{dial, resolver};
 use crate::client::Outgoing;
 use crate::config::HostPort;
-use crate::net::{Stream, Tls, TlsFailure};
+use crate::net::{Stream, TlsFailure};
 
 /// How many listeners of controllers a message names.
 const LISTENERS_MAX: usize = 10;
@@ -91,7 +91,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
 
     // A silent port would only double the wait.
     let port = if Instant::now() < deadline {
-        Port::examine(to, outgoing.tls.as_ref(), limit).await
+        Port::examine(to, outgoing, limit).await
     } else {
         None
     };
@@ -146,7 +146,7 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
     let limit = settings.request_timeout;
     let outgoing = &settings.outgoing.current();
     let mismatch = async {
-        let port = Port::examine(to, outgoing.tls.as_ref(), limit).await?;
+        let port = Port::examine(to, outgoing, limit).await?;
         match port.service {
             Service::Broker => {}
             Service::Unknown => return port.mismatch(outgoing),
@@ -172,7 +172,7 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
             ..settings.clone()
         };
         let connection = Connection::open(&anonymous, to).await.ok()?;
-        port.login_mismatch(outgoing, &connection.mechanisms().await.ok()?)
+        port.login_mismatch(outgoing, &connection.mechanisms(outgoing).await.ok()?)
     };
 
     let mismatch = timeout(limit, mismatch).await.ok().flatten();
@@ -198,22 +198,22 @@ async fn name_controllers(mut broker: Connection, limit: Duration) -> String {
 }
 
 impl Port {
-    /// Tries `tls` if there is one, then Kafka's protocol without it, then the start of a TLS
-    /// handshake. Sends no credentials. `None` if nothing is recognized within `limit`.
-    pub async fn examine(to: &HostPort, tls: Option<&Tls>, limit: Duration) -> Option<Self> {
+    /// Tries the TLS of `own` if it has one, then Kafka's protocol without it, then the start of a
+    /// TLS handshake. Sends no password. `None` if nothing is recognized within `limit`.
+    pub async fn examine(to: &HostPort, own: &Outgoing, limit: Duration) -> Option<Self> {
         let deadline = Instant::now() + limit;
         let examined = async {
             let resolver = resolver::system();
             let addresses = resolver.addresses((&to.host, to.port), limit);
             let addresses = addresses.await.ok()?;
             let connect = || dial::connect(&addresses, deadline);
-            if let Some(tls) = tls
+            if let Some(tls) = &own.tls
                 && let Ok(stream) = tls.connect(connect().await.ok()?, &to.host).await
             {
-                return Some((true, service(stream, limit).await));
+                return Some((true, service(stream, own, limit).await));
             }
 
-            match service(Stream::Plain(connect().await.ok()?), limit).await {
+            match service(Stream::Plain(connect().await.ok()?), own, limit).await {
                 Service::Unknown => {
                     let has_tls = speaks_tls(connect().await.ok()?).await;
                     has_tls.then_some((true, Service::Unknown))
@@ -264,12 +264,12 @@ impl Port {
 
 /// Finds out what serves a port. Every Kafka listener responds to ApiVersions and SaslHandshake
 /// before authentication.
-async fn service(stream: Stream, limit: Duration) -> Service {
+async fn service(stream: Stream, own: &Outgoing, limit: Duration) -> Service {
     let deadline = Instant::now() + limit;
     let mut connection = Connection::over(stream, "kraftd".to_owned(), limit, deadline);
     match connection.agree_on_versions(deadline).await {
         Ok(()) if connection.is_controller() => {
-            let offered = connection.mechanisms().await;
+            let offered = connection.mechanisms(own).await;
             offered.map_or(Service::Unknown, Service::Controller)
         }
         Ok(()) => Service::Broker,
