@@ -189,13 +189,14 @@ impl Guarded {
         self.as_reader(&words, 3, |answer, _| {
             answer["answer"] == "unknown" && answer["final"] == true && mentions(answer, "1 topic")
         });
-        // Both answers come from a broker, which does not tell the age of an ACL.
+        // Both answers come from a broker, which does not tell the age of an ACL. The note that
+        // says so goes only to a terminal.
         self.as_reader("quorum --json", 0, |report, _| {
             report["leaderId"] == 1 && report["isOutside"] == true
         });
         let words = "access --json --principal User:reader --topic orders --operation Describe";
         self.as_reader(words, 0, |answer, notes| {
-            answer["acls"][0].get("added") == Some(&Value::Null) && !notes.is_empty()
+            answer["acls"][0].get("added") == Some(&Value::Null) && notes.is_empty()
         });
     }
 
