@@ -4,8 +4,7 @@
 mod site;
 
 use self::site::{
-    OPERATOR, QUERIER, RETIRE_PASSWORD, SET_PASSWORD, Site, TIMEOUT, Trusted, UNTIL_HEALTHY,
-    UNTIL_PROTECTED,
+    OPERATOR, QUERIER, RETIRE_PASSWORD, Site, TIMEOUT, Trusted, UNTIL_HEALTHY, UNTIL_PROTECTED,
 };
 use crate::harness::security::{Protocol, USERS, password};
 use crate::harness::{Builder, Kind, OLDEST, Voters, phrase, release, until};
@@ -211,12 +210,7 @@ impl Site {
         let [first, ..] = BROKERS;
         self.set_jaas(first, NEW_USER, "second");
         self.roll(&[first]);
-        let variables = [
-            ("BROKER", &*self.address(first)),
-            ("NEW_USER", "broker"),
-            ("SECRET", &password("broker")),
-        ];
-        self.follow(SET_PASSWORD, &variables);
+        self.restore_password("broker", &password("broker"));
         self.until_reported("Brokers 101, 102 use the SCRAM user 'broker', whose password has");
         self.until_answer(leader, "unknown");
     }

@@ -18,7 +18,7 @@ const PAGE: &str = "rotation.md";
 pub(super) const CAN_STOP: Block = block(PAGE, "# Rotate credentials", 0);
 pub(super) const UNTIL_HEALTHY: Block = block(PAGE, "# Rotate credentials", 1);
 const REPLACE_STORE: Block = block(PAGE, "Change the CA", 0);
-pub(super) const SET_PASSWORD: Block = block(PAGE, "Rotate a SCRAM password", 0);
+const SET_PASSWORD: Block = block(PAGE, "Rotate a SCRAM password", 0);
 pub(super) const RETIRE_PASSWORD: Block = block(PAGE, "Rotate a SCRAM password", 1);
 pub(super) const UNTIL_PROTECTED: Block = block(PAGE, "Rotate the password of a client config", 0);
 const SAVE_PROFILE: Block = block("first-look.md", "Save a profile", 0);
@@ -229,6 +229,19 @@ impl Site {
     #[track_caller]
     pub(super) fn set_password(&self, user: &str, password: &str) {
         self.follow(SET_PASSWORD, &[("NEW_USER", user), ("SECRET", password)]);
+    }
+
+    /// Repeats the command, as the guide says, until it reaches a broker that can forward it.
+    #[track_caller]
+    pub(super) fn restore_password(&self, user: &str, password: &str) {
+        let shell = self.shell(&[("NEW_USER", user), ("SECRET", password)]);
+        until("a broker forwards the password", 3 * TIMEOUT, || {
+            let ended = shell.run(&SET_PASSWORD.text());
+            let is_set = ended.code == Some(0);
+            let is_unforwarded = ended.err.contains("UnknownServerException");
+            assert!(is_set || is_unforwarded, "{ended:?}");
+            is_set
+        });
     }
 
     /// The guide advises against this.
