@@ -43,6 +43,12 @@ fn java_batches_encoded_again_byte_for_byte() {
         if !name.ends_with(".log") && !name.ends_with(".checkpoint") {
             continue;
         }
+
+        // A node that was restored and never started has a segment without a batch.
+        if name.ends_with(".log") && path.metadata().unwrap().len() == 0 {
+            continue;
+        }
+
         let mut end = None;
         for batch in batches(&path) {
             let place = format!("{name}, offset {}", batch.base_offset());
