@@ -167,7 +167,7 @@ fn plaintext_addresses(image: &Image) -> Vec<HostPort> {
     let endpoints = brokers.flat_map(|broker| &broker.endpoints);
     endpoints
         .filter(|endpoint| endpoint.security_protocol == SecurityProtocol::Plaintext.id())
-        .map(network::address_of)
+        .map(|endpoint| endpoint.address())
         .take(ADDRESSES_MAX)
         .collect()
 }

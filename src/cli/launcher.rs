@@ -29,8 +29,10 @@ const NOT_FOUND: u8 = 127;
 
 /// The name prefixes of the Java system properties that kraftd reads or that make no difference.
 /// The first log line lists all other properties as ignored.
-const KNOWN_PREFIXES: [&str; 14] = [
+const KNOWN_PREFIXES: [&str; 16] = [
     jaas::PROPERTY,
+    jvm::PREFER_IPV4_STACK,
+    jvm::PREFER_IPV6_ADDRESSES,
     log4j::LOG_DIR,
     "log4j.configuration",
     "log4j2.configurationFile",

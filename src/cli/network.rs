@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::image::Endpoint;
-use kraftd_core::types::HostPort;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::runtime::Client;
@@ -55,13 +53,6 @@ impl Drop for Network {
             runtime.shutdown_background();
         }
     }
-}
-
-/// The address of a listener in a node's registration.
-pub(super) fn address_of(endpoint: &Endpoint) -> HostPort {
-    let host = endpoint.host.clone();
-    let port = endpoint.port;
-    HostPort { host, port }
 }
 
 /// Starts `client`, runs `work` with it, and closes its connections.

@@ -1,5 +1,6 @@
 //! Why a fact about a node is missing.
 
+use core::net::SocketAddr;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,9 @@ pub struct FailedCall {
     /// The peer's address, as `host:port`.
     #[serde(skip)]
     pub address: String,
+    /// The IP addresses that were tried, if no connection was made to any of them.
+    #[serde(skip)]
+    pub tried: Vec<SocketAddr>,
     /// The peer's certificate has expired.
     #[serde(skip)]
     pub is_expired: bool,

@@ -9,7 +9,7 @@ use kraftd_core::raft::{DescribeQuorumResponse, PeerName, RoleName};
 use kraftd_core::types::protection::Standing;
 use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
-use kraftd_core::types::{Epoch, Instant, NodeId, Now, Timestamp};
+use kraftd_core::types::{Epoch, HostPort, Instant, NodeId, Now, Timestamp};
 use kraftd_diagnosis::facts::quorum::Contact;
 use kraftd_diagnosis::health;
 use kraftd_shell::client::{PeerStatus, Peers};
@@ -122,7 +122,7 @@ impl Reporter {
                 last_response: ago.map(|ms: i64| Timestamp(status.at.0 - ms)),
             };
 
-            let address = Replica::address(&peer.host, peer.port);
+            let address = peer.address().to_string();
             let mut voters = status.voters.iter_mut();
             let is_worse = |known: &Connection| has_better_evidence(&connection, known);
             if let Some(voter) = voters.find(|voter| leads_to(&peer, voter))
@@ -140,8 +140,7 @@ impl Reporter {
 /// Whether `peer` is a connection to `voter`. There can be two, because an observer also calls the
 /// voters as bootstrap servers.
 fn leads_to(peer: &PeerStatus, voter: &Replica) -> bool {
-    peer.name == PeerName::Node(voter.id)
-        || voter.address == Some(Replica::address(&peer.host, peer.port))
+    peer.name == PeerName::Node(voter.id) || voter.address == Some(peer.address().to_string())
 }
 
 /// Whether `connection` shows the state of a voter better than `other`, which leads there too.
@@ -222,7 +221,7 @@ fn add_described(
     for voter in voters.filter(|voter| voter.address.is_none()) {
         let node = described.nodes.iter().find(|node| node.key.id == voter.id);
         let endpoint = node.and_then(|node| node.endpoints.first());
-        voter.address = endpoint.map(|(_, host, port)| Replica::address(host, *port));
+        voter.address = endpoint.map(|(_, host, port)| HostPort::new(host, *port).to_string());
     }
 
     let age_ms = milliseconds(at.elapsed());

@@ -10,8 +10,6 @@ use kraftd_shell::config::moved::{NodeFile, SERVERS};
 use kraftd_shell::config::voters::parse_servers;
 use kraftd_shell::config::{HostPort, SecurityProtocol};
 
-use crate::cli::network::address_of;
-
 /// An address at which a node listens, with the node's id.
 pub(super) type NodeAddress = (NodeId, HostPort);
 
@@ -27,7 +25,7 @@ pub(super) fn of_registration(
     id: NodeId,
     endpoints: &[Endpoint],
 ) -> impl Iterator<Item = NodeAddress> {
-    let addresses = endpoints.iter().map(address_of);
+    let addresses = endpoints.iter().map(|endpoint| endpoint.address());
     addresses.map(move |address| (id, address))
 }
 
@@ -53,7 +51,7 @@ pub(super) fn broker_listeners(images: &[&Image]) -> BTreeMap<HostPort, BrokerPo
                 listener: endpoint.name.clone(),
                 is_plaintext: endpoint.security_protocol == SecurityProtocol::Plaintext.id(),
             };
-            listeners.insert(address_of(endpoint), port);
+            listeners.insert(endpoint.address(), port);
         }
     }
     listeners

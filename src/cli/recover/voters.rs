@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use kraftd_core::raft::VoterNode;
+use kraftd_core::raft::endpoint_address;
 use kraftd_core::types::NodeId;
 use kraftd_shell::config::HostPort;
 use kraftd_shell::config::voters::parse_servers;
@@ -84,8 +85,8 @@ impl VoterArgs {
                 None if !old_quorum.is_static() => {
                     bail!("voter {id} has no known address: write {id}@HOST:PORT in --voters");
                 }
-                Some((_, host, port)) if !used_addresses.insert((host.clone(), *port)) => {
-                    bail!("two voters have the address {host}:{port}");
+                Some(endpoint) if !used_addresses.insert(endpoint_address(endpoint)) => {
+                    bail!("two voters have the address {}", endpoint_address(endpoint));
                 }
                 _ => voters.push(voter),
             }

@@ -1,14 +1,13 @@
 //! The voters of a new dynamic quorum (KIP-853).
 
 use std::collections::BTreeMap;
-use std::net::Ipv6Addr;
 
 use anyhow::{Context as _, bail};
 use kraftd_core::disk::control::to_wire;
 use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::records;
 use kraftd_core::types::ids::parse_base64url;
-use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
+use kraftd_core::types::{NodeId, ReplicaKey, Uuid, java_ip_address, parse_ip_address};
 use kraftd_shell::config::{Config, own_host};
 
 /// A voter of `--initial-controllers`.
@@ -83,13 +82,10 @@ fn as_java_writes(host: &str) -> String {
     if host.is_empty() {
         return LOCAL.to_owned();
     }
-    match host.parse::<Ipv6Addr>() {
-        Ok(address) => {
-            let groups = address.segments();
-            groups.map(|group| format!("{group:x}")).join(":")
-        }
-        Err(_) => host.to_owned(),
-    }
+
+    // A zone would be lost.
+    let address = parse_ip_address(host).filter(|_| !host.contains('%'));
+    address.map_or_else(|| host.to_owned(), java_ip_address)
 }
 
 /// This controller as the only voter, with the endpoint of the first controller listener.

@@ -1,6 +1,6 @@
 //! The static config of a node, and what follows from it alone.
 
-use super::messages::{Endpoint, RaftError, VoterNode};
+use super::messages::{Endpoint, RaftError, VoterNode, endpoint_address};
 use super::output::{Peer, PeerName};
 use crate::types::{ErrorCode, ReplicaKey};
 
@@ -67,19 +67,19 @@ impl RaftConfig {
 
     /// The bootstrap servers other than this node.
     pub(super) fn bootstrap_peers(&self) -> Vec<Peer> {
-        let is_local = |host: &str, port: u16| {
+        let is_local = |peer: &Peer| {
             let mut endpoints = self.endpoints.iter();
-            endpoints.any(|(_, local_host, local_port)| local_host == host && *local_port == port)
+            endpoints.any(|endpoint| endpoint_address(endpoint) == peer.address())
         };
 
         let servers = self.bootstrap.iter().enumerate();
         servers
-            .filter(|(_, (host, port))| !is_local(host, *port))
             .map(|(index, (host, port))| Peer {
                 name: PeerName::Bootstrap(index),
                 host: host.clone(),
                 port: *port,
             })
+            .filter(|peer| !is_local(peer))
             .collect()
     }
 

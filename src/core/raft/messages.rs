@@ -9,10 +9,18 @@ use super::role_name::RoleName;
 use crate::types::BrokerNote;
 use crate::types::conflict::{HistoryConflict, Member};
 use crate::types::report::NodeReport;
-use crate::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid};
+use crate::types::{
+    Epoch, ErrorCode, HostPort, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Timestamp, Uuid,
+};
 
 /// An address of a node: the name of a listener, with its host and port.
 pub(super) type Endpoint = (String, String, u16);
+
+/// The host and port of an endpoint.
+#[must_use]
+pub fn endpoint_address((_, host, port): &Endpoint) -> HostPort {
+    HostPort::new(host, *port)
+}
 
 /// The epoch of a log's last record, and the log's end offset. Votes compare logs in this order.
 pub(super) type LogPosition = (Epoch, Offset);

@@ -192,7 +192,7 @@ pub use messages::{
     FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, FetchedBatch, LeaderHint,
     LeaderNote, LocalStatus, PeerRequest, PeerResponse, RaftError, RemoveVoterRequest,
     ReplicaState, Request, Response, SimpleResponse, SnapshotSlice, UpdateVoterRequest,
-    UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode, VoterView,
+    UpdateVoterResponse, VoteRequest, VoteResponse, VoterNode, VoterView, endpoint_address,
 };
 pub use output::{Output, Peer, PeerName, QuorumState, Write};
 pub use role_name::RoleName;

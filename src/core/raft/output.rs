@@ -9,7 +9,7 @@ use super::loss::{Loss, ProvenLoss};
 use super::messages::{ControlRecord, FetchResponse, FetchSnapshotResponse, PeerRequest, Response};
 use crate::types::conflict::HistoryConflict;
 use crate::types::{
-    CallId, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp, Token,
+    CallId, Epoch, HostPort, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Timestamp, Token,
 };
 
 /// A command for the driver, which executes commands in order.
@@ -99,6 +99,14 @@ pub struct Peer {
     pub name: PeerName,
     pub host: String,
     pub port: u16,
+}
+
+impl Peer {
+    /// The peer's host and port.
+    #[must_use]
+    pub fn address(&self) -> HostPort {
+        HostPort::new(&self.host, self.port)
+    }
 }
 
 /// Identifies the connection to another node.

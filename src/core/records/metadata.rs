@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::fault::RecordFault;
 use super::schema::message;
 use super::wire::{Reader, Wire};
-use crate::types::SplitMix;
+use crate::types::{HostPort, SplitMix};
 
 /// A type of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -529,5 +529,13 @@ records! {
     UnregisterController(UnregisterControllerRecord) {
         /// The id of the controller.
         controller_id: i32, 0+;
+    }
+}
+
+impl Endpoint {
+    /// The advertised host and port.
+    #[must_use]
+    pub fn address(&self) -> HostPort {
+        HostPort::new(&self.host, self.port)
     }
 }

@@ -11,7 +11,7 @@ use kraftd_core::types::OneLine;
 use kraftd_core::types::format::count;
 use serde_json::{Value, json};
 
-use super::{Answer, DEPENDS_ON_ADDRESS_TEXT, Question, describe_acl, parse_principal};
+use super::{Answer, Question, describe_acl, parse_principal};
 
 const WILDCARD_PRINCIPAL: &str = "User:*";
 
@@ -43,11 +43,12 @@ impl Question<'_> {
         let reason = match (allowed_count, address_dependent_count) {
             _ if is_everyone_allowed => format!("Every user that no ACL denies may {operation}."),
             (0, 0) => format!("No principal may {operation}."),
-            (0, _) => DEPENDS_ON_ADDRESS_TEXT.to_owned(),
+            (0, _) => self.why_hosts_leave_it_open(),
             (_, 0) => format!("{} may {operation}.", count(allowed_count, "principal")),
             _ => format!(
-                "{} may {operation}, and others from some addresses.",
-                count(allowed_count, "principal")
+                "{} may {operation}; for others it depends on {}.",
+                count(allowed_count, "principal"),
+                self.open_condition()
             ),
         };
         let is_known = allowed_count > 0 || address_dependent_count == 0;
@@ -56,7 +57,7 @@ impl Question<'_> {
             reason,
             notes: listed_principals
                 .iter()
-                .map(ListedPrincipal::line)
+                .map(|principal| principal.line(self.open_condition()))
                 .collect(),
             principals: listed_principals
                 .iter()
@@ -122,16 +123,17 @@ impl Question<'_> {
 /// One principal in the list of who has a permission.
 struct ListedPrincipal<'a> {
     name: &'a str,
-    /// Whether the principal has the permission, or `None` if that depends on its address.
+    /// Whether the principal has the permission, or `None` if that depends on the hosts of its
+    /// ACLs.
     allowed: Option<bool>,
     reason: String,
 }
 
 impl ListedPrincipal<'_> {
-    fn line(&self) -> String {
+    fn line(&self, open_condition: &str) -> String {
         let verb = match self.allowed {
             Some(true) => "may",
-            None => "may, depending on its address (--host)",
+            None => &format!("may, depending on {open_condition}"),
             Some(false) => "may not",
         };
         format!("{} {verb}: {}.", OneLine(self.name), self.reason)

@@ -2,6 +2,7 @@
 //! the decision of Kafka's standard authorizer, and names the ACL that decides.
 
 mod deciding_nodes;
+mod hosts;
 mod intent;
 mod listing;
 mod related;
@@ -11,7 +12,7 @@ use std::collections::BTreeSet;
 
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::controller::security::authorize::{
-    ALLOW, AuthorizerRules, Host, Reason, WILDCARD, decide, matches_operation, matches_principal,
+    ALLOW, AuthorizerRules, Reason, WILDCARD, matches_host, matches_operation, matches_principal,
     operation_name, pattern_type_name, permission_name, resource_type_name,
 };
 pub use kraftd_core::controller::security::authorize::{Operation, Resource};
@@ -22,12 +23,12 @@ use kraftd_core::types::{OneLine, Principal, Timestamp, Uuid, quote};
 use serde_json::{Value, json};
 
 use self::deciding_nodes::DecidingNodes;
+use self::hosts::is_host_name;
 pub use self::intent::ClientIntent;
 use crate::checks::agreement::NodeIdsByRole;
 
 /// The pattern type of an ACL that matches all names with a prefix.
 const PREFIXED_PATTERN_TYPE: i8 = 4;
-const DEPENDS_ON_ADDRESS_TEXT: &str = "Unknown: it depends on the client's address (--host).";
 
 /// The arguments of `kraftd access`, including the authorizer config that the user has stated.
 #[derive(Clone, Debug)]
@@ -324,12 +325,6 @@ pub(crate) fn lacks_principal_type(acl: &Acl) -> bool {
     !acl.principal.contains(':')
 }
 
-/// Whether the ACL's host is a host name rather than an address or the wildcard. Such an ACL never
-/// matches, because Kafka compares the host only with the client's IP address.
-fn is_host_name(acl: &Acl) -> bool {
-    acl.host != WILDCARD && !acl.host.contains([':', '/']) && acl.host.parse::<IpAddr>().is_err()
-}
-
 /// Detects a common mistake in an ACL that seems meant for the resource `name`: a host name, or a
 /// `*` inside the resource name. Returns the explanation for the user.
 fn why_never_matches(acl: &Acl, name: &str) -> Option<&'static str> {
@@ -512,41 +507,6 @@ impl Question<'_> {
         answer
     }
 
-    /// Runs the authorizer for the most and the least favourable IP address that the client may
-    /// have. Returns whether the operation is allowed, which is `None` if that depends on the
-    /// address, and the reason to cite.
-    fn decide_for_addresses<'a>(
-        &self,
-        rules: &AuthorizerRules,
-        principal: &Principal,
-        resource_acls: &[&'a Acl],
-    ) -> (Option<bool>, Reason<'a>) {
-        let host = self.host.map(Host::new);
-        let [best_case, worst_case] = [true, false].map(|is_best_case| {
-            decide(
-                rules,
-                resource_acls.iter().copied(),
-                principal,
-                self.operation,
-                |acl| match &host {
-                    Some(host) => host.is_matched_by(acl),
-                    None if is_host_name(acl) => false,
-                    // The address is unknown. Of the ACLs for a specific host, assume that only the
-                    // ALLOW ACLs match in the best case, and only the DENY ACLs in the worst case.
-                    None => acl.host == WILDCARD || (acl.permission_type == ALLOW) == is_best_case,
-                },
-            )
-        });
-
-        // If access is allowed, cite the reason that holds even for the least favourable address.
-        // Otherwise cite the reason for the most favourable address.
-        match (best_case.allows(), worst_case.allows()) {
-            (true, true) => (Some(true), worst_case),
-            (false, false) => (Some(false), best_case),
-            _ => (None, best_case),
-        }
-    }
-
     /// Computes the answer for one principal. `resource_acls` are the ACLs that match the resource.
     fn answer_for_principal(
         &self,
@@ -568,7 +528,7 @@ impl Question<'_> {
 
         let mut record_grant = |grant: Grant| answer.grant.insert(grant).line("Allowed");
         answer.reason = match (answer.allowed, deciding_reason) {
-            (None, _) => DEPENDS_ON_ADDRESS_TEXT.to_owned(),
+            (None, _) => self.why_hosts_leave_it_open(),
             (_, Reason::SuperUser) => record_grant(Grant::SuperUser {
                 principal: principal_name,
                 nodes,
@@ -593,13 +553,12 @@ impl Question<'_> {
         };
 
         // Add a note for each other ACL of the principal that the user might expect to decide.
-        let host = self.host.map(Host::new);
         for acl in resource_acls
             .iter()
             .filter(|acl| matches_principal(acl, principal) && !is_host_name(acl))
         {
             let applies = matches_operation(acl, self.operation)
-                && host.as_ref().is_none_or(|host| host.is_matched_by(acl));
+                && self.host.is_none_or(|host| matches_host(acl, host));
             let allows = acl.permission_type == ALLOW;
             let note_prefix = match (answer.allowed, deciding_reason) {
                 (None, _) if applies => "It matches",

@@ -4,7 +4,6 @@
 use kraftd_common::Failure;
 use kraftd_common::reason::PortSymptom;
 use kraftd_core::image::BrokerPhase;
-use kraftd_core::node::Replica;
 use kraftd_core::types::format::{age_ms, clock};
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{NodeId, NoteKind};
@@ -146,10 +145,7 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
 fn advice_for_process_state(subject: &Subject<'_>, id: i32) -> String {
     let registration = subject.image().broker(NodeId(id));
     let name = match registration.and_then(|broker| broker.endpoints.first()) {
-        Some(endpoint) => format!(
-            "broker {id} ({})",
-            Replica::address(&endpoint.host, endpoint.port)
-        ),
+        Some(endpoint) => format!("broker {id} ({})", endpoint.address().to_string()),
         None => format!("broker {id}"),
     };
 
@@ -240,9 +236,8 @@ fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeI
     let mut other_brokers = subject.active_brokers().filter(|other| other.id != node);
     let successor = other_brokers.find(|other| {
         other.endpoints.iter().any(|other_endpoint| {
-            endpoints.iter().any(|endpoint| {
-                endpoint.host == other_endpoint.host && endpoint.port == other_endpoint.port
-            })
+            let mut endpoints = endpoints.iter();
+            endpoints.any(|endpoint| endpoint.address() == other_endpoint.address())
         })
     });
     successor.map(|broker| broker.id)

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_core::controller::configs::own;
 use kraftd_core::image::ZkMigration;
 use kraftd_core::keys::SHUTDOWN_GUARD;
-use kraftd_core::node::Replica;
 use kraftd_core::types::format::{age_ms, clock, count, examples, form, number};
 use kraftd_core::types::{PartitionId, quote};
 
@@ -129,12 +128,12 @@ fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
     for broker in subject.active_brokers() {
         for endpoint in &broker.endpoints {
             brokers_by_address
-                .entry((&endpoint.host, endpoint.port))
+                .entry(endpoint.address())
                 .or_default()
                 .insert(broker.id.0);
         }
     }
-    let ((host, port), ids) = brokers_by_address
+    let (address, ids) = brokers_by_address
         .into_iter()
         .find(|(_, ids)| ids.len() > 1)?;
 
@@ -142,7 +141,7 @@ fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
     let text = format!(
         "Brokers {} advertise the same address {}, so clients can reach the wrong broker.",
         examples(&brokers, brokers.len()),
-        quote(&Replica::address(host, port))
+        address.quoted()
     );
     let advice = "Give each broker its own address in advertised.listeners, and restart it.";
     Some(Finding::new(Check::ListenerShared, text, advice).about_brokers(brokers))

@@ -3,10 +3,9 @@
 
 use kraftd_common::reason::PortSymptom;
 use kraftd_core::image::{Broker, BrokerPhase, Image};
-use kraftd_core::node::Replica;
 use kraftd_core::types::report::{Refusal, Stage};
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
-use kraftd_core::types::{NodeId, NoteKind};
+use kraftd_core::types::{Host, HostPort, NodeId, NoteKind};
 
 use super::other_quorum::{AWAIT_EVIDENCE_ADVICE, LEAVE_BROKER_ADVICE, RESTORED_QUORUM_WARNING};
 use super::table::Check;
@@ -45,8 +44,8 @@ impl ClusterFacts {
 
         // A broker tries again at once, and so outnumbers other clients.
         rejections.max_by_key(|refusal| {
-            let mut hosts = broker.endpoints.iter().map(|endpoint| &endpoint.host);
-            let is_from_its_host = hosts.any(|host| *host == refusal.attempt.address);
+            let mut hosts = broker.endpoints.iter().map(|it| Host::new(&it.host));
+            let is_from_its_host = hosts.any(|host| host == Host::new(&refusal.attempt.address));
             (is_from_its_host, refusal.count)
         })
     }
@@ -138,19 +137,24 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
     // dynamic quorum, the list is only for bootstrapping, and a recent fetch shows that it works.
     let is_fetching = is_fetching(subject, id);
     let uses_list_for_heartbeats = quorum.is_static() && property.starts_with(QUORUM_VOTERS_KEY);
-    if let Some(address) = leader_address(subject)
+    if let Some((leader, address)) = leader_with_address(subject)
         && (uses_list_for_heartbeats || !is_fetching)
         && !property.is_empty()
-        && !property.contains(&address)
+        && let reaches_leader = subject
+            .facts
+            .list_reaches(subject.image(), property, leader)
+        && reaches_leader != Some(true)
     {
         let fix = if_no_other_quorum(
             "If no address in that list leads to that controller, correct the list, and restart \
              the broker. Otherwise read the broker's log, and check its network to that \
              controller.",
         );
-        return format!(
-            "Its server.properties has {property}, but the active controller is at {address}. {fix}"
-        );
+        let comparison = match reaches_leader {
+            Some(_) => ", but the active controller is",
+            None => ". It is unknown whether that leads to the active controller",
+        };
+        return format!("Its server.properties has {property}{comparison} at {address}. {fix}");
     }
 
     if is_fetching {
@@ -176,13 +180,10 @@ fn unlisted_leader(subject: &Subject<'_>, id: i32) -> Option<NodeId> {
     unlisted_voters.contains(&leader).then_some(leader)
 }
 
-fn leader_address(subject: &Subject<'_>) -> Option<String> {
-    let leader = subject
-        .image()
-        .controllers()
-        .get(&subject.quorum().leader?)?;
-    let endpoint = leader.endpoints.first()?;
-    Some(Replica::address(&endpoint.host, endpoint.port))
+fn leader_with_address(subject: &Subject<'_>) -> Option<(NodeId, HostPort)> {
+    let leader = subject.quorum().leader?;
+    let registration = subject.image().controllers().get(&leader)?;
+    Some((leader, registration.endpoints.first()?.address()))
 }
 
 /// Adds to the text of a finding about broker `id` that a controller seems to reject it. Returns

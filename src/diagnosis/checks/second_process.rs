@@ -2,7 +2,7 @@
 //! stopped, that process would take over the id without having the broker's data.
 
 use kraftd_core::image::Image;
-use kraftd_core::types::{BrokerNote, NoteKind, quote};
+use kraftd_core::types::{BrokerNote, HostPort, NoteKind};
 
 use super::table::{Check, CheckTrait};
 use crate::facts::quorum::QuorumView;
@@ -20,11 +20,9 @@ pub(crate) fn finding(image: &Image, note: &BrokerNote) -> Finding {
     let id = note.broker;
     let address = note.note.to_string();
     let endpoint = image.broker(id).and_then(|broker| broker.endpoints.first());
-    let broker_address =
-        endpoint.map(|endpoint| format!("{}:{}", quote(&endpoint.host), endpoint.port));
-    let address_text = match broker_address {
+    let address_text = match endpoint.map(|endpoint| endpoint.address().quoted()) {
         Some(registered_address) if !address.is_empty() => {
-            if registered_address == address {
+            if HostPort::parse(&registered_address) == HostPort::parse(&address) {
                 format!(": both advertise {registered_address}")
             } else {
                 format!(": it advertises {address}, and the broker {registered_address}")

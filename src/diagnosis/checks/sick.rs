@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use kraftd_core::controller::partitions::stop::blocks_writes;
 use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
-use kraftd_core::node::Replica;
 use kraftd_core::types::format::{count, form};
 use kraftd_core::types::{Diagnosis, Illness};
 
@@ -326,11 +325,7 @@ fn advice_and_remedies(
              fault.",
             subject
                 .replication_endpoint(id)
-                .map(|endpoint| format!(
-                    ": {}://{}",
-                    endpoint.name,
-                    Replica::address(&endpoint.host, endpoint.port)
-                ))
+                .map(|endpoint| format!(": {}://{}", endpoint.name, endpoint.address().to_string()))
                 .unwrap_or_default()
         ),
         Illness::Lagging => {

@@ -63,10 +63,12 @@ fn registered_addresses(image: &Image, id: NodeId) -> impl Iterator<Item = HostP
     let endpoints = registration
         .into_iter()
         .flat_map(|node| node.endpoints.iter());
-    endpoints.map(|endpoint| HostPort {
-        host: endpoint.host.clone(),
-        port: endpoint.port,
-    })
+    endpoints.map(|endpoint| endpoint.address())
+}
+
+/// The addresses in a list of controllers that is written as `key=value`.
+fn addresses_of_property(property: &str) -> Option<Vec<HostPort>> {
+    parse_controller_list(property.split_once('=')?.1)
 }
 
 impl ClusterFacts {
@@ -121,6 +123,38 @@ impl ClusterFacts {
         brokers_by_property.into_iter().map(judge).collect()
     }
 
+    /// Whether an address in a broker's list, written as `key=value`, leads to `voter`. `None` if
+    /// that depends on a name which this process cannot test.
+    pub(crate) fn list_reaches(
+        &self,
+        image: &Image,
+        property: &str,
+        voter: NodeId,
+    ) -> Option<bool> {
+        let voters = self.voter_addresses(image);
+        let own = Vec::from_iter(
+            (voters.get(&voter).into_iter().flatten().cloned())
+                .chain(registered_addresses(image, voter)),
+        );
+        let reaches = |address: &HostPort| match self.address_tests.get(address) {
+            _ if own.contains(address) => Some(true),
+            Some(Destination::Voters(ids)) => Some(ids.contains(&voter)),
+            Some(Destination::ProxyTo(id)) if *id == voter => Some(true),
+            Some(Destination::NoController) => Some(false),
+            _ => {
+                let is_of_other_voter = voters.values().flatten().any(|it| it == address);
+                let differs = own.iter().all(|own| own.differs_from(address));
+                (is_of_other_voter || differs).then_some(false)
+            }
+        };
+
+        let results = Vec::from_iter(addresses_of_property(property)?.iter().map(reaches));
+        if results.contains(&Some(true)) {
+            return Some(true);
+        }
+        results.iter().all(Option::is_some).then_some(false)
+    }
+
     /// Where an address leads that differs from those of the voters.
     fn tested_destination(&self, image: &Image, address: &HostPort) -> Destination {
         match self.address_tests.get(address) {
@@ -150,6 +184,11 @@ impl ClusterFacts {
                 addresses.extend(list.destinations.into_keys());
             }
         }
+
+        // The advice for a broker that is cut off depends on where its list leads.
+        let brokers = self.brokers.keys();
+        let properties = brokers.filter_map(|id| self.controller_list_if_cut_off(image, *id));
+        addresses.extend(properties.filter_map(addresses_of_property).flatten());
         addresses.retain(|address| !voters.values().any(|own| own.contains(address)));
 
         let is_plaintext = |id: &NodeId| {

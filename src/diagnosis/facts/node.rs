@@ -118,15 +118,12 @@ pub fn controller_answers(
 
     // A CLI command needs extra requests and permissions to get the registered controllers and
     // `metadata.version`. A running node copies both from its image.
-    let controller_addresses =
-        BTreeMap::from_iter(image.controllers().iter().filter_map(|(id, node)| {
-            let endpoint = node.endpoints.first()?;
-            let address = HostPort {
-                host: endpoint.host.clone(),
-                port: endpoint.port,
-            };
-            Some((*id, address))
-        }));
+    let controller_addresses = BTreeMap::from_iter(
+        image
+            .controllers()
+            .iter()
+            .filter_map(|(id, node)| Some((*id, node.endpoints.first()?.address()))),
+    );
     let metadata_version_level = image.features().level(METADATA_VERSION);
     for view in answers.iter_mut().flat_map(|answer| &mut answer.view) {
         view.registered_controllers
@@ -197,6 +194,7 @@ fn raft_connection_failure(status: &Status, voter: &Replica, address: &HostPort)
 fn connection_failure(connection: &Connection, address: &HostPort) -> Option<Reason> {
     Some(Reason::Failed(FailedCall {
         step: CallStep::Connect,
+        tried: Vec::new(),
         is_expired: false,
         is_rejection: false,
         symptom: None,

@@ -154,6 +154,7 @@ mod tests {
             step: CallStep::Request,
             error: "e".to_owned(),
             address: String::new(),
+            tried: Vec::new(),
             is_expired: false,
             is_rejection: false,
             symptom: None,

@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 
 use kraftd_common::reason::{FailedCall, Reason, Right};
-use kraftd_core::raft::{DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, VoterView};
+use kraftd_core::raft::{
+    DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, VoterView, endpoint_address,
+};
 use kraftd_core::types::{ErrorCode, HostPort, NodeId};
 
 use super::settings::ControllerSettings;
@@ -164,8 +166,7 @@ impl VoterFacts {
             .and_then(|hint| hint.endpoint.as_ref());
         let leader_address = leader_endpoint.map_or_else(|| address.clone(), address_of);
         let endpoints = || quorum.nodes.iter().flat_map(|node| &node.endpoints);
-        let mut listener = endpoints()
-            .find(|(_, host, port)| *host == leader_address.host && *port == leader_address.port);
+        let mut listener = endpoints().find(|it| endpoint_address(it) == leader_address);
 
         // If no endpoint matches, the first listener may serve as a fallback, because a static
         // voter set has endpoints only for the first listener.

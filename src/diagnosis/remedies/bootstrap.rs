@@ -2,7 +2,6 @@
 
 use kraftd_core::controller::safeguards::SafeguardPolicy;
 use kraftd_core::image::Image;
-use kraftd_core::node::Replica;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::SecurityProtocol;
 use kraftd_core::types::features::METADATA_VERSION;
@@ -89,10 +88,7 @@ impl Connection {
         } else {
             is_secure(best_endpoint).then_some(ClientConfigFile::UNKNOWN_FILE)
         };
-        (
-            Replica::address(&best_endpoint.host, best_endpoint.port),
-            file,
-        )
+        (best_endpoint.address().to_string(), file)
     }
 }
 
@@ -206,9 +202,8 @@ impl<'a> Bootstrap<'a> {
             .into_iter()
             .flat_map(|image| image.controllers().values());
         let endpoints = controllers.filter_map(|controller| controller.endpoints.first());
-        let registered_addresses = Vec::from_iter(
-            endpoints.map(|endpoint| Replica::address(&endpoint.host, endpoint.port)),
-        );
+        let registered_addresses =
+            Vec::from_iter(endpoints.map(|endpoint| endpoint.address().to_string()));
         match user_address {
             Some(address) => self.command_for_controller(program, address),
             None if registered_addresses.is_empty() => {

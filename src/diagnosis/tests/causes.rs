@@ -37,6 +37,7 @@ fn failed_addresses_are_a_problem_unless_all_fail_as_behind_a_tunnel() {
                 step,
                 error: "no".to_owned(),
                 address: format!("b{id}:9092"),
+                tried: Vec::new(),
                 is_expired: false,
                 is_rejection: false,
                 symptom: None,

@@ -86,6 +86,7 @@ impl Model {
                 Some(_) => Err(Reason::Failed(FailedCall {
                     step: CallStep::Tls,
                     error: String::new(),
+                    tried: Vec::new(),
                     is_expired: true,
                     is_rejection: false,
                     symptom: None,

@@ -19,6 +19,7 @@ fn refusal() -> Reason {
         step: CallStep::Connect,
         error: "Connection refused".to_owned(),
         address: "b2:9092".to_owned(),
+        tried: Vec::new(),
         is_expired: false,
         is_rejection: false,
         symptom: Some(PortSymptom::Refuses),

@@ -1,8 +1,11 @@
 //! A broker's list of voters against the quorum's. `compat/commands/voter_lists.rs` has real
 //! brokers.
 
+use kraftd_core::types::HostPort;
+
 use super::controller_lists::{register_controllers, set_properties};
 use super::*;
+use crate::facts::destination::Destination;
 use crate::facts::report;
 use crate::facts::settings::{CONTROLLER_ADDRESS_KEYS, QUORUM_VOTERS_KEY};
 
@@ -83,7 +86,7 @@ fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
         let cluster = cluster(leader, &[(QUORUM_VOTERS_KEY, list)]);
         advice_when_fenced(cluster, &format!("{QUORUM_VOTERS_KEY}={list}"))
     };
-    let moved = format!("{SHORT},13@old:9093");
+    let moved = format!("{SHORT},13@c13:9094");
     assert!(advice(13, SHORT).contains("lacks the active controller, voter 13"));
     assert!(advice(13, &moved).contains("the active controller is at c13:9093"));
     assert!(advice(13, WHOLE).contains("its heartbeats fail"));
@@ -93,6 +96,27 @@ fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
     dynamic.facts.quorum.is_dynamic = Some(true);
     let advice = advice_when_fenced(dynamic, &format!("{QUORUM_VOTERS_KEY}={SHORT}"));
     assert!(advice.contains("its heartbeats fail"), "{advice}");
+}
+
+#[test]
+fn other_name_of_the_leader_is_unknown_until_it_is_tested() {
+    const UNKNOWN: &str = "It is unknown whether that leads to the active controller at c13:9093";
+    let leader = Destination::Voters([NodeId(13)].into());
+    for (host, destination, words) in [
+        ("C13", None, "its heartbeats fail"),
+        ("alias", None, UNKNOWN),
+        ("alias", Some(Destination::Untestable), UNKNOWN),
+        ("alias", Some(leader), "its heartbeats fail"),
+        ("old", Some(Destination::NoController), "but the active"),
+    ] {
+        let list = format!("{SHORT},13@{host}:9093");
+        let mut cluster = cluster(13, &[(QUORUM_VOTERS_KEY, &list)]);
+        let test = destination.map(|destination| (HostPort::new(host, 9093), destination));
+        cluster.facts.address_tests.extend(test);
+
+        let advice = advice_when_fenced(cluster, &format!("{QUORUM_VOTERS_KEY}={list}"));
+        assert!(advice.contains(words), "{host}: {advice}");
+    }
 }
 
 #[test]

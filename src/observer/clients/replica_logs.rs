@@ -9,7 +9,7 @@ use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
 use kraftd_core::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
 use kraftd_diagnosis::elect::{LogQueryResult, first_query, next_queries};
 use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::{BrokerClient, PARALLEL_QUERIES_MAX, Recipient, address_of};
+use kraftd_shell::client::brokers::{BrokerClient, PARALLEL_QUERIES_MAX, Recipient};
 use kraftd_shell::config::HostPort;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -39,7 +39,7 @@ impl<'a> Listener<'a> {
     pub(crate) fn with(image: &'a Image, listed: &BTreeMap<NodeId, HostPort>) -> Option<Self> {
         listed.iter().find_map(|(id, address)| {
             let mut endpoints = image.broker(*id)?.endpoints.iter();
-            let endpoint = endpoints.find(|endpoint| address_of(endpoint) == *address)?;
+            let endpoint = endpoints.find(|endpoint| endpoint.address() == *address)?;
             Some(Self::Named(&endpoint.name))
         })
     }
@@ -59,7 +59,7 @@ impl<'a> Listener<'a> {
             ),
         };
         found
-            .map(address_of)
+            .map(|endpoint| endpoint.address())
             .with_context(|| format!("it has no {name} listener"))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,8 +10,9 @@ use std::time::Duration;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use kraftd_shell::config;
+use kraftd_shell::config::jvm;
 use kraftd_shell::net::Stream;
+use kraftd_shell::net::bind::{Binding, warn_of_hidden_ipv6};
 use kraftd_shell::server::OpenFiles;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 use super::access::Client;
 use super::response::STREAM_TIME_MAX;
 use super::routes::Service;
-use super::settings::Address;
+use super::settings::{Level, Settings};
 
 /// The maximum size of a request line with its headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
@@ -29,22 +29,25 @@ const HEAD_BYTES_MAX: usize = 32 * 1024;
 const HEAD_TIME_MAX: Duration = Duration::from_secs(20);
 /// After this time a connection accepts no more requests.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(300);
+/// How many connections may wait to be accepted.
+const BACKLOG: u32 = 128;
 /// The backoff after the system refused a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// Opens the socket. Must be called inside a tokio runtime.
-pub(super) fn bind(address: &Address) -> io::Result<TcpListener> {
-    let candidates: Vec<SocketAddr> = match address.host.as_str() {
-        "" => [IpAddr::from([0_u8; 16]), IpAddr::from([0; 4])]
-            .map(|ip| (ip, address.port).into())
-            .into(),
-        host => Vec::from_iter(config::preferred(
-            (host, address.port).to_socket_addrs()?.collect(),
-        )),
+pub(super) fn bind(settings: &Settings) -> io::Result<TcpListener> {
+    let address = &settings.address.host_port;
+    let binding = if settings.is_of_exporter {
+        Binding::AsJvm(jvm::options().ip_versions())
+    } else {
+        Binding::AsWritten
     };
-    let socket = std::net::TcpListener::bind(&candidates[..])?;
-    socket.set_nonblocking(true)?;
-    TcpListener::from_std(socket)
+    let socket = binding.bind(address)?.listen(BACKLOG)?;
+
+    if settings.anonymous > Level::Health {
+        warn_of_hidden_ipv6("The port for metrics", address, socket.local_addr()?);
+    }
+    Ok(socket)
 }
 
 /// Accepts connections until the future is dropped. At the limit, another connection closes an old

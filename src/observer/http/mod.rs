@@ -69,10 +69,9 @@ pub fn start(
 ) -> anyhow::Result<Server> {
     let address = settings.address.clone();
     let describe = |error| {
-        let host = &address.host;
-        let port = address.port;
+        let address = &address.host_port;
         anyhow!(
-            "Cannot open HTTP on {host}:{port} ({error}). Stop any node that is still running \
+            "Cannot open HTTP on {address} ({error}). Stop any node that is still running \
              there, or set another address with --http or kraftd.http.listener. Either one also \
              overrides the port of a metrics exporter"
         )
@@ -82,6 +81,8 @@ pub fn start(
     builder.worker_threads(1).thread_name("kraftd-http");
     let runtime = builder.enable_all().build().map_err(describe)?;
     let handle = runtime.handle().clone();
+    let _context = handle.enter();
+    let socket = listener::bind(&settings);
     let mut server = Server {
         runtime: Some(runtime),
         service: Arc::new(Service::new(Access::new(settings, security, token))),
@@ -89,8 +90,8 @@ pub fn start(
         url: String::new(),
     };
 
-    let _context = handle.enter();
-    let socket = listener::bind(&address).map_err(describe)?;
+    // A failure must drop the server, which ends its runtime without blocking.
+    let socket = socket.map_err(describe)?;
     let bound = socket.local_addr().map_err(describe)?;
     server.url = format!("{}://{bound}", address.scheme());
     tracing::info!("HTTP listens on {}", server.url);

@@ -1,6 +1,7 @@
 //! The client of `/readyz` and `/livez`.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -30,10 +31,11 @@ impl Probe {
     ) -> anyhow::Result<Self> {
         let address = Address::parse(listener)
             .with_context(|| format!("'{listener}' is not [http://|https://]HOST:PORT"))?;
+        let HostPort { host, port } = reachable(address.host_port);
         let url = HttpUrl {
             is_tls: address.is_https,
-            host: reachable(&address.host),
-            port: address.port,
+            host,
+            port,
             target: path.to_owned(),
         };
         let client = Client {
@@ -48,9 +50,7 @@ impl Probe {
     #[must_use]
     pub fn address(listener: &str) -> Option<(HostPort, bool)> {
         let address = Address::parse(listener)?;
-        let host = reachable(&address.host);
-        let port = address.port;
-        Some((HostPort { host, port }, address.is_https))
+        Some((reachable(address.host_port), address.is_https))
     }
 
     /// Sends the request, and returns the JSON document of the response.
@@ -71,12 +71,11 @@ impl Probe {
     }
 }
 
-/// The host to connect to: loopback if the listener binds every address.
-fn reachable(host: &str) -> String {
-    let host = match host {
-        "" | "0.0.0.0" => "127.0.0.1",
-        "::" => "::1",
-        host => host,
-    };
-    host.to_owned()
+/// The address to connect to: loopback if the listener binds every address.
+fn reachable(listener: HostPort) -> HostPort {
+    match listener.host().address() {
+        _ if !listener.host().is_wildcard() => listener,
+        Some(IpAddr::V6(_)) => HostPort::new("::1", listener.port),
+        _ => HostPort::new("127.0.0.1", listener.port),
+    }
 }

@@ -1,13 +1,11 @@
 //! The configs `kraftd.http.*`: where HTTP listens, and what it serves without authentication.
 
-use std::net::{IpAddr, Ipv6Addr};
-use std::str::FromStr as _;
 use std::sync::Arc;
 
 use hyper::http::uri::Authority;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::keys::HTTP_LISTENER;
-use kraftd_core::types::{SecurityProtocol, quote};
+use kraftd_core::types::{Host, HostPort, SecurityProtocol, quote};
 use kraftd_diagnosis::acceptance::{self, Acceptance};
 use kraftd_shell::config::{Config, Finding, FindingKind, Scope, Severity, jvm};
 use kraftd_shell::net::Tls;
@@ -48,9 +46,8 @@ pub struct Settings {
 /// The value of `kraftd.http.listener`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Address {
-    /// The host without brackets; empty for every address.
-    pub(super) host: String,
-    pub(super) port: u16,
+    /// An empty host is every address.
+    pub(super) host_port: HostPort,
     pub(super) is_https: bool,
     pub(super) is_loopback: bool,
 }
@@ -59,16 +56,16 @@ impl Address {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
         let (host, port) = rest.trim_end_matches('/').rsplit_once(':')?;
-        let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-        let host = match host.strip_prefix('[') {
-            Some(rest) => Ipv6Addr::from_str(rest.strip_suffix(']')?)
-                .ok()?
-                .to_string(),
-            None => host.chars().all(is_name).then(|| host.to_lowercase())?,
-        };
+        let is_name = host
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+        let is_bracketed_address = host.starts_with('[') && Host::new(host).address().is_some();
+        if !is_name && !is_bracketed_address {
+            return None;
+        }
 
-        let is_loopback =
-            host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let host_port = HostPort::new(&host.to_lowercase(), port.parse().ok()?);
+        let is_loopback = host_port.host().is_loopback();
         let is_https = match scheme.to_lowercase().as_str() {
             "" => !is_loopback,
             "http" => false,
@@ -77,8 +74,7 @@ impl Address {
         };
 
         Some(Self {
-            host,
-            port: port.parse().ok()?,
+            host_port,
             is_https,
             is_loopback,
         })
@@ -145,7 +141,11 @@ fn own_hosts(config: &Config, global: &Scope, address: &Address) -> Vec<String> 
     let advertised = config.advertised_listeners.iter();
 
     let mut hosts = global.list("kraftd.http.hosts");
-    hosts.extend(["localhost".to_owned(), address.host.clone(), machine]);
+    hosts.extend([
+        "localhost".to_owned(),
+        address.host_port.host.clone(),
+        machine,
+    ]);
     hosts.extend(advertised.filter_map(|listener| listener.host.clone()));
     hosts
 }
@@ -252,10 +252,9 @@ impl Settings {
     /// node (DNS rebinding), but cannot make a browser send an IP address as its origin.
     pub(super) fn is_own_host(&self, header: &str) -> bool {
         header.parse().is_ok_and(|authority: Authority| {
-            let host = authority.host().trim_matches(['[', ']']);
-            let host = host.trim_end_matches('.');
-            let is_known = |known: &String| known == "*" || known.eq_ignore_ascii_case(host);
-            host.parse::<IpAddr>().is_ok() || self.hosts.iter().any(is_known)
+            let host = Host::new(authority.host().trim_end_matches('.'));
+            let is_known = |known: &String| known == "*" || Host::new(known) == host;
+            host.address().is_some() || self.hosts.iter().any(is_known)
         })
     }
 }
@@ -275,7 +274,12 @@ mod tests {
             ("http://0.0.0.0:9404", "0.0.0.0", "http", false),
         ] {
             let it = Address::parse(text).unwrap();
-            let found = (&*it.host, it.port, it.scheme(), it.is_private());
+            let found = (
+                &*it.host_port.host,
+                it.host_port.port,
+                it.scheme(),
+                it.is_private(),
+            );
             assert_eq!(found, (host, 9404, scheme, is_private));
         }
         for text in [

@@ -181,8 +181,7 @@ fn broker_row(name: String, broker: &Broker) -> Vec<String> {
 
 pub(in crate::observer) fn listeners(endpoints: &[Endpoint]) -> String {
     let each = endpoints.iter();
-    let each =
-        each.map(|endpoint| format!("{}://{}:{}", endpoint.name, endpoint.host, endpoint.port));
+    let each = each.map(|endpoint| format!("{}://{}", endpoint.name, endpoint.address()));
     one_line(&each.collect::<Vec<_>>().join(","))
 }
 

@@ -387,7 +387,7 @@ impl Fallback {
                 let node = report.nodes.iter().find(|node| node.key.id == voter.key.id);
                 let address = node.and_then(|node| node.endpoints.first());
                 Replica {
-                    address: address.map(|(_, host, port)| Replica::address(host, *port)),
+                    address: address.map(|(_, host, port)| HostPort::new(host, *port).to_string()),
                     ..Replica::of(voter)
                 }
             })

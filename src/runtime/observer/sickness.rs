@@ -87,7 +87,7 @@ impl Entrance {
         let protocol = self.client.settings.protocol().id();
         let is_known = |endpoint: &Endpoint| {
             let mut known = self.addresses.values().chain(&self.client.servers);
-            known.any(|address| (&address.host, address.port) == (&endpoint.host, endpoint.port))
+            known.any(|address| *address == endpoint.address())
         };
 
         loop {

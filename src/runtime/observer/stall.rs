@@ -100,5 +100,5 @@ fn connection_error(peer: &PeerStatus) -> Option<String> {
     let name = peer.name;
     let error = peer.error.as_ref()?;
     let is_down = peer.connected.is_none() && matches!(name, PeerName::Node(_));
-    is_down.then(|| format!("{name} at {}:{}: {error}", peer.host, peer.port))
+    is_down.then(|| format!("{name} at {}: {error}", peer.address()))
 }

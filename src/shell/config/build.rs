@@ -13,7 +13,6 @@ use super::names::{AUTHORIZER, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START};
 use super::redaction::Redaction;
 use super::review::Facts;
 use super::values::Values;
-use super::voters::WILDCARD;
 use super::{authorizer, limits};
 
 pub(crate) fn config(values: &Values, facts: Facts) -> Config {
@@ -134,7 +133,7 @@ fn advertised(node_id: NodeId, names: &[String], facts: &Facts) -> Vec<Endpoint>
         };
 
         let mut endpoint = endpoint(written);
-        if endpoint.host.as_deref().is_none_or(|host| host == WILDCARD) {
+        if written.host().is_wildcard() {
             endpoint.host = None;
             if index == 0
                 && let Some(voter) = facts.voters.get(&node_id)

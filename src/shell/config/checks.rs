@@ -281,18 +281,17 @@ impl<'a> Review<'a> {
         let own = self.values.number_of("node.id");
         let is_own = |id: NodeId| own == Some(i64::from(id.0));
 
-        let mut ids_by_address: BTreeMap<String, NodeId> = BTreeMap::new();
+        let mut ids_by_address: BTreeMap<_, NodeId> = BTreeMap::new();
         let mut found = Vec::new();
         for (id, address) in &self.facts.voters {
             let lacks_port = address.port == 0 && !is_own(*id);
-            let normalized = address.to_string().to_lowercase();
             if address.host == WILDCARD {
                 let rule = "has the host 0.0.0.0, to which no peer can connect".to_owned();
                 found.push((Severity::Error, rule));
             } else if id.0 < 0 || address.host.is_empty() || lacks_port {
                 let rule = format!("has no valid id, host and port for voter {id}");
                 found.push((Severity::Unsupported, rule));
-            } else if let Some(other) = ids_by_address.insert(normalized, *id) {
+            } else if let Some(other) = ids_by_address.insert(address, *id) {
                 let address = quote(&address.to_string());
                 let rule = format!("has the address {address} for voter {other} and voter {id}");
                 found.push((Severity::Unsupported, rule));

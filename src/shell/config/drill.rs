@@ -3,7 +3,6 @@
 //! A drill starts with a copy of a real controller's config. It keeps the authentication and the
 //! authorizer, and drops every property that leads to a real node, or that claims something of one.
 
-use std::net::IpAddr;
 use std::path::Path;
 
 use kraftd_common::drill::is_drill_id;
@@ -116,11 +115,7 @@ fn listener_address(listeners: &[String], name: &str) -> Option<HostPort> {
 
 /// The address of a listener, with this machine's name if it listens on all interfaces.
 fn reachable_address(mut address: HostPort) -> String {
-    let is_wildcard = address
-        .host
-        .parse()
-        .is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    if address.host.is_empty() || is_wildcard {
+    if address.host().is_wildcard() {
         own_host::canonical().clone_into(&mut address.host);
     }
     address.to_string()

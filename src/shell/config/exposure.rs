@@ -5,7 +5,7 @@ use kraftd_core::types::quote;
 use super::authorizer::{STANDARD, SUPER_USERS};
 use super::finding::Severity;
 use super::listeners::ParsedEndpoint;
-use super::model::{Config, Role, SecurityProtocol};
+use super::model::{Role, SecurityProtocol};
 use super::names::{AUTHORIZER, EARLY_START, LISTENERS};
 use super::review::Review;
 
@@ -79,7 +79,7 @@ impl Review<'_> {
 
         let names = self.listener_names;
         let reachable = |endpoint: &&ParsedEndpoint| {
-            names.contains(&endpoint.name) && !Config::is_loopback(endpoint.host.as_deref())
+            names.contains(&endpoint.name) && !endpoint.host().is_loopback()
         };
         let reachable: Vec<_> = self.facts.listeners.iter().filter(reachable).collect();
         let Some(first) = reachable.first().map(|endpoint| quote(&endpoint.name)) else {
@@ -90,8 +90,7 @@ impl Review<'_> {
         let is_as_shipped = |listener: &&ParsedEndpoint| {
             let mut advertised = self.facts.advertised.iter();
             let advertised = advertised.find(|endpoint| endpoint.name == listener.name);
-            let host = advertised.and_then(|endpoint| endpoint.host.as_deref());
-            listener.host.is_none() && Config::is_loopback(host)
+            listener.host.is_none() && advertised.is_some_and(|it| it.host().is_loopback())
         };
         let severity = if reachable.iter().all(is_as_shipped) {
             Severity::Note

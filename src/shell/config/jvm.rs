@@ -2,6 +2,7 @@
 //! name `java`, otherwise from `KAFKA_OPTS`.
 
 use std::env;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -9,6 +10,40 @@ use std::sync::LazyLock;
 const WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --upgrade-module-path \
     --add-modules --add-opens --add-exports --add-reads --limit-modules --patch-module \
     --enable-native-access";
+
+/// The system property that limits a JVM to IPv4.
+pub const PREFER_IPV4_STACK: &str = "java.net.preferIPv4Stack";
+/// The system property that orders the addresses of a name.
+pub const PREFER_IPV6_ADDRESSES: &str = "java.net.preferIPv6Addresses";
+
+/// The IP versions that a JVM uses, and which of them it prefers for a name that has both.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum IpVersions {
+    OnlyIpv4,
+    #[default]
+    Ipv4First,
+    Ipv6First,
+    /// The order of the system's resolver.
+    AsResolved,
+}
+
+impl IpVersions {
+    /// The one that a JVM takes of the addresses of a host.
+    pub fn preferred<T>(
+        self,
+        found: impl IntoIterator<Item = T>,
+        ip_of: impl Fn(&T) -> IpAddr,
+    ) -> Option<T> {
+        let mut found = found.into_iter();
+        // `false` sorts first, and the first of equal addresses wins.
+        match self {
+            Self::OnlyIpv4 => found.find(|address| ip_of(address).is_ipv4()),
+            Self::Ipv4First => found.min_by_key(|address| ip_of(address).is_ipv6()),
+            Self::Ipv6First => found.min_by_key(|address| ip_of(address).is_ipv4()),
+            Self::AsResolved => found.next(),
+        }
+    }
+}
 
 /// Options of a JVM, in the order in which it reads them. They can contain passwords.
 #[derive(Clone, Default)]
@@ -96,6 +131,18 @@ impl Options {
         self.property(name).map(str::to_owned).or(own)
     }
 
+    /// The IP versions of a JVM with these options.
+    #[must_use]
+    pub fn ip_versions(&self) -> IpVersions {
+        let value = |name| self.property(name).unwrap_or_default().to_lowercase();
+        match (&*value(PREFER_IPV4_STACK), &*value(PREFER_IPV6_ADDRESSES)) {
+            ("true", _) => IpVersions::OnlyIpv4,
+            (_, "true") => IpVersions::Ipv6First,
+            (_, "system") => IpVersions::AsResolved,
+            _ => IpVersions::Ipv4First,
+        }
+    }
+
     /// The class path on the command line. Kafka's scripts list each jar in it.
     #[must_use]
     pub fn class_path(&self) -> Option<&str> {
@@ -135,6 +182,31 @@ mod tests {
         let line = Options::of("-Xmx1G -cp kafka.Kafka --add-opens a/b=c Main -x").0;
         assert_eq!(split(&line).1, ["Main", "-x"]);
         assert!(split(&Options::of("-cp").0).1.is_empty());
+    }
+
+    #[test]
+    fn options_choose_among_the_addresses_of_a_name() {
+        let v4_only = "-Djava.net.preferIPv4Stack=TRUE -Djava.net.preferIPv6Addresses=true";
+        for (options, found, expected) in [
+            ("", "::1 10.0.0.1 10.0.0.2", Some("10.0.0.1")),
+            ("", "::1", Some("::1")),
+            (
+                "-Djava.net.preferIPv6Addresses=true",
+                "10.0.0.1 ::1",
+                Some("::1"),
+            ),
+            (
+                "-Djava.net.preferIPv6Addresses=system",
+                "::1 10.0.0.1",
+                Some("::1"),
+            ),
+            (v4_only, "::1 10.0.0.1", Some("10.0.0.1")),
+            (v4_only, "::1", None),
+        ] {
+            let versions = Options::of(options).ip_versions();
+            let chosen = versions.preferred(found.split(' '), |text| text.parse().unwrap());
+            assert_eq!(chosen, expected, "{options} {found}");
+        }
     }
 
     #[test]

@@ -1,11 +1,10 @@
 //! `listeners`, `advertised.listeners` and `listener.security.protocol.map`.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::LazyLock;
 
 use kraftd_core::keys::HTTP_LISTENER;
-use kraftd_core::types::quote;
+use kraftd_core::types::{Host, quote};
 use regex::Regex;
 
 use super::model::SecurityProtocol;
@@ -60,6 +59,12 @@ pub(crate) struct ParsedEndpoint {
     pub(crate) protocol: SecurityProtocol,
 }
 
+impl ParsedEndpoint {
+    pub(crate) fn host(&self) -> Host<'_> {
+        Host::new(self.host.as_deref().unwrap_or_default())
+    }
+}
+
 /// The protocol with this name, in any case.
 pub(crate) fn protocol(name: &str) -> Option<SecurityProtocol> {
     let upper = name.to_uppercase();
@@ -83,13 +88,6 @@ pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, ListError> {
             Ok((key.trim().to_owned(), value.trim().to_owned()))
         })
         .collect()
-}
-
-/// The address to listen on, of all addresses of a name: the first IPv4 address, as the JVM
-/// prefers, or else the first.
-pub fn preferred(resolved: Vec<SocketAddr>) -> Option<SocketAddr> {
-    let v4 = resolved.iter().find(|address| address.is_ipv4());
-    v4.or_else(|| resolved.first()).copied()
 }
 
 /// The protocol of each listener name. Without `listener.security.protocol.map`, controller
@@ -202,9 +200,10 @@ pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), ListErr
     }
 
     for (port, sharing) in by_port {
-        let is_allowed = match sharing.as_slice() {
+        let addresses = Vec::from_iter(sharing.iter().map(|endpoint| endpoint.host().address()));
+        let is_allowed = match addresses[..] {
             [_] => true,
-            [one, other] => (is_v4(one) && is_v6(other)) || (is_v6(one) && is_v4(other)),
+            [Some(one), Some(other)] => one.is_ipv4() != other.is_ipv4(),
             _ => false,
         };
         if !is_allowed {
@@ -212,15 +211,4 @@ pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), ListErr
         }
     }
     Ok(())
-}
-
-fn is_v4(endpoint: &ParsedEndpoint) -> bool {
-    let host = endpoint.host.as_deref().unwrap_or_default();
-    host.parse::<Ipv4Addr>().is_ok()
-}
-
-fn is_v6(endpoint: &ParsedEndpoint) -> bool {
-    let host = endpoint.host.as_deref().unwrap_or_default();
-    let address = host.split_once('%').map_or(host, |(address, _)| address);
-    address.parse::<Ipv6Addr>().is_ok()
 }

@@ -63,7 +63,7 @@ pub use finding::{
 pub use kraftd_core::keys;
 pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
 pub use lines::{FileError, Line, read_lines, without_keys};
-pub use listeners::{ListError, preferred};
+pub use listeners::ListError;
 pub use model::{
     Authorizer, Config, Endpoint, Exporter, HostPort, Listener, MetadataLog, Quorum, Role, Secret,
     SecurityProtocol, Snapshots, Sockets,

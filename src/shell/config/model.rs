@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use kraftd_core::keys::policy::{AlterConfigRules, CreateTopicRules};
 pub use kraftd_core::types::HostPort;
-use kraftd_core::types::NodeId;
 pub use kraftd_core::types::SecurityProtocol;
+use kraftd_core::types::{Host, NodeId};
 
 use super::provided::Provided;
 use super::redaction::Redaction;
@@ -107,6 +106,14 @@ pub struct Endpoint {
     pub port: u16,
     /// The security protocol of the endpoint's connections.
     pub protocol: SecurityProtocol,
+}
+
+impl Endpoint {
+    /// The host, which is empty where the file has none, and the port.
+    #[must_use]
+    pub fn address(&self) -> HostPort {
+        HostPort::new(self.host.as_deref().unwrap_or_default(), self.port)
+    }
 }
 
 /// One of `listeners` with the limits that may be set per listener.
@@ -217,9 +224,12 @@ impl Config {
     /// Whether the file names a controller other than this one.
     pub fn has_peers(&self) -> bool {
         let is_own = |server: &HostPort| {
-            let is_local = ["localhost", "127.0.0.1", "::1"].contains(&server.host.as_str());
+            // Other loopback addresses stand for other hosts on one machine.
+            let is_local = ["localhost", "127.0.0.1", "::1"]
+                .map(Host::new)
+                .contains(&server.host());
             let mut on_port = self.endpoints_on(server.port);
-            on_port.any(|endpoint| is_local || endpoint.host.as_ref() == Some(&server.host))
+            on_port.any(|endpoint| is_local || endpoint.address() == *server)
         };
 
         if self.quorum.voters.is_empty() {
@@ -249,22 +259,12 @@ impl Config {
 
     /// This node's entry of `controller.quorum.voters`, unless its host is a wildcard.
     pub fn own_voter_address(&self) -> Option<&HostPort> {
-        let is_wildcard = |host: &str| host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
         let address = self.quorum.voters.get(&self.node_id);
-        address.filter(|address| !is_wildcard(&address.host))
+        address.filter(|address| !address.host().is_wildcard())
     }
 
     /// The controller listeners, in the order of `listeners`.
     pub fn controller_listeners(&self) -> impl Iterator<Item = &Listener> {
         self.listeners.iter().filter(|listener| listener.controller)
-    }
-
-    /// True when only this machine can reach `host`; `None` is every address.
-    #[must_use]
-    pub fn is_loopback(host: Option<&str>) -> bool {
-        host.is_some_and(|host| {
-            host.eq_ignore_ascii_case("localhost")
-                || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-        })
     }
 }

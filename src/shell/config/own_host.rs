@@ -5,7 +5,9 @@
 use std::net::{IpAddr, UdpSocket};
 use std::sync::LazyLock;
 
-use super::model::{Config, HostPort};
+use kraftd_core::types::{Host, HostPort};
+
+use super::jvm;
 
 /// How well a host serves other machines, in ascending order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -17,9 +19,9 @@ enum Quality {
 }
 
 fn quality(host: &str) -> Quality {
-    if host.is_empty() || Config::is_loopback(Some(host)) || first_label(host) == "localhost" {
+    if host.is_empty() || Host::new(host).is_loopback() || first_label(host) == "localhost" {
         Quality::Loopback
-    } else if host.parse::<IpAddr>().is_ok() {
+    } else if Host::new(host).address().is_some() {
         Quality::Address
     } else if host.contains('.') {
         Quality::QualifiedName
@@ -81,9 +83,8 @@ fn resolve(resolver: &impl Resolver) -> String {
         return "localhost".to_owned();
     }
 
-    // An IPv4 address wins, because `false` sorts first.
-    let addresses = resolver.addresses(&name).into_iter();
-    let Some(address) = addresses.min_by_key(IpAddr::is_ipv6) else {
+    let versions = jvm::options().ip_versions();
+    let Some(address) = versions.preferred(resolver.addresses(&name), |address| *address) else {
         return name;
     };
 
@@ -107,7 +108,7 @@ fn keeps_host(resolver: &impl Resolver, recorded: &str, own: &str, servers: &[Ho
     }
 
     // The name of a pod may have no address until the pod is ready, so the names are tried first.
-    let is_recorded = |server: &HostPort| server.host.eq_ignore_ascii_case(recorded);
+    let is_recorded = |server: &HostPort| server.host() == Host::new(recorded);
     let is_local = |address| resolver.is_local(address);
     first_label(recorded).eq_ignore_ascii_case(&resolver.host_name())
         || servers.iter().any(is_recorded)

@@ -13,6 +13,7 @@ use hyper::client::conn::http1;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use kraftd_core::types::Host;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -178,7 +179,7 @@ impl Client {
         proxy: Option<&Proxy>,
     ) -> Result<Stream, TransportError> {
         let (host, port) = proxy.map_or((&url.host, url.port), |proxy| (&proxy.host, proxy.port));
-        let tcp = TcpStream::connect((host.as_str(), port)).await;
+        let tcp = TcpStream::connect((&*Host::new(host).bare(), port)).await;
         let mut tcp = tcp.map_err(|cause| TransportError::Connect { cause })?;
         if proxy.is_some() && url.is_tls {
             open_tunnel(&mut tcp, url).await?;

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
-use kraftd_core::types::quote;
+use kraftd_core::types::{Host, quote};
 use serde_json::Value;
 
 use super::http::{Answer, Call, Client, HttpError};
@@ -89,13 +89,9 @@ fn server() -> anyhow::Result<String> {
     })?;
     let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
 
-    let host = quote(&host);
+    let host = quote(&Host::new(&host).to_string());
     let port = quote(&port);
-    if host.contains(':') && !host.starts_with('[') {
-        Ok(format!("https://[{host}]:{port}"))
-    } else {
-        Ok(format!("https://{host}:{port}"))
-    }
+    Ok(format!("https://{host}:{port}"))
 }
 
 /// Reads a file of the service account, or the file that the variable `other` names.

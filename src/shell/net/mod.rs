@@ -1,6 +1,7 @@
 //! Streams between this node and others: plain TCP or TLS, in both directions.
 
 pub mod aside;
+pub mod bind;
 mod clock;
 mod connect_error;
 pub mod http;
@@ -13,5 +14,6 @@ mod tls;
 pub use self::clock::wall_clock;
 pub use self::connect_error::TlsFailure;
 pub use self::stream::Stream;
+pub(crate) use self::tls::server_name;
 pub(crate) use self::tls::standing::ClientCertificate;
 pub use self::tls::{AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz};

@@ -1,16 +1,16 @@
 //! Listening sockets: binding, and accepting connections within the limits.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kraftd_core::types::report::Stage;
 use kraftd_core::types::{Principal, SecurityProtocol};
-use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
 use super::client::{ClientInfo, Peer};
@@ -21,7 +21,8 @@ use super::login::LoginState;
 use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;
 use super::threads;
-use crate::config;
+use crate::config::{self, jvm};
+use crate::net::bind::{Binding, warn_of_hidden_ipv6};
 use crate::net::{Stream, Tls};
 
 /// The pause after the system refused a connection, mostly for lack of file descriptors.
@@ -53,26 +54,22 @@ pub(crate) struct Shared<S> {
     pub(crate) stats: Arc<Stats>,
 }
 
-/// Binds a listener. An empty host is every address: IPv6 and IPv4 in one socket, or only IPv4
-/// where the system has no IPv6. For a name an IPv4 address is preferred, as the JVM does.
+/// Binds a listener as the JVM that it replaces would.
 pub(crate) async fn bind(
     listener: &config::Listener,
     sockets: &config::Sockets,
     security: ListenerSecurity,
 ) -> io::Result<BoundListener> {
     let endpoint = &listener.endpoint;
-    let socket = match endpoint.host.as_deref() {
-        None | Some("") => {
-            let any6 = SocketAddr::from((Ipv6Addr::UNSPECIFIED, endpoint.port));
-            match open(any6, sockets) {
-                Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-                    open((Ipv4Addr::UNSPECIFIED, endpoint.port).into(), sockets)?
-                }
-                other => other?,
-            }
-        }
-        Some(host) => open(resolve(host, endpoint.port).await?, sockets)?,
-    };
+    let address = endpoint.address();
+    let binding = Binding::AsJvm(jvm::options().ip_versions());
+    let socket = spawn_blocking(move || binding.bind(&address)).await??;
+    let socket = listen(socket, sockets)?;
+
+    if !security.requires_credentials() {
+        let name = format!("Listener {}", endpoint.name);
+        warn_of_hidden_ipv6(&name, &endpoint.address(), socket.local_addr()?);
+    }
 
     let limits = ListenerLimits {
         prefix: kraftd_core::keys::listener_prefix(&endpoint.name),
@@ -90,22 +87,7 @@ pub(crate) async fn bind(
     })
 }
 
-async fn resolve(host: &str, port: u16) -> io::Result<SocketAddr> {
-    if let Ok(ip) = host.parse::<IpAddr>() {
-        return Ok((ip, port).into());
-    }
-    let found = lookup_host((host, port)).await?.collect();
-    config::preferred(found)
-        .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address")))
-}
-
-fn open(address: SocketAddr, sockets: &config::Sockets) -> io::Result<TcpListener> {
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-
-    socket.set_reuseaddr(true)?;
+fn listen(socket: TcpSocket, sockets: &config::Sockets) -> io::Result<TcpListener> {
     // Connections inherit these three options.
     socket.set_keepalive(true)?;
     if let Some(bytes) = sockets.send_buffer_bytes {
@@ -115,7 +97,6 @@ fn open(address: SocketAddr, sockets: &config::Sockets) -> io::Result<TcpListene
         socket.set_recv_buffer_size(bytes)?;
     }
 
-    socket.bind(address)?;
     socket.listen(sockets.backlog)
 }
 

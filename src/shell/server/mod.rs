@@ -117,13 +117,10 @@ pub async fn bind<'a>(
     for listener in listeners {
         let endpoint = &listener.endpoint;
         let opened = listener::bind(listener, sockets, security.of(&endpoint.name)).await;
-        bound.push(opened.map_err(|error| {
-            let host = endpoint.host.as_deref().unwrap_or_default();
-            BindError {
-                listener: endpoint.name.clone(),
-                address: format!("{host}:{}", endpoint.port),
-                error,
-            }
+        bound.push(opened.map_err(|error| BindError {
+            listener: endpoint.name.clone(),
+            address: endpoint.address().to_string(),
+            error,
         })?);
     }
 

@@ -30,6 +30,13 @@ pub(crate) struct ListenerSecurity {
     pub(crate) opens_late: bool,
 }
 
+impl ListenerSecurity {
+    /// Whether each client needs SASL credentials or a certificate.
+    pub(crate) fn requires_credentials(&self) -> bool {
+        self.sasl.is_some() || self.tls.as_ref().is_some_and(Tls::requires_certificate)
+    }
+}
+
 impl std::fmt::Debug for Security {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Security").finish_non_exhaustive()

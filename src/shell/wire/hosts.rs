@@ -1,10 +1,10 @@
 //! Host names in client quotas, as far as their form decides without a lookup.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr};
 
 use kafka_protocol::messages::AlterClientQuotasRequest;
 use kraftd_core::controller::configs::quota_names::IP;
+use kraftd_core::types::Host;
 
 /// What `InetAddress.getByName` does with a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,29 +16,16 @@ pub(crate) enum Form {
 }
 
 pub(crate) fn form(name: &str) -> Form {
-    let v6 = |text: &str| {
-        let address = text.split('%').next().unwrap_or_default();
-        match address.parse::<Ipv6Addr>() {
-            Ok(_) => Form::Address,
-            Err(_) => Form::InvalidAddress,
-        }
-    };
-    if let Some(rest) = name.strip_prefix('[') {
-        return v6(rest.strip_suffix(']').unwrap_or_default());
-    }
-    if name.contains(':') {
-        return v6(name);
-    }
-
     // The system's resolver accepts numbers in this form, Java does not.
     let is_hex = |c: char| c.is_ascii_hexdigit() || ".x".contains(c);
-    if name.starts_with("0x") && name.chars().all(is_hex) {
-        return Form::InvalidAddress;
-    }
+    let is_hex_number = name.starts_with("0x") && name.chars().all(is_hex);
 
-    match name.parse::<Ipv4Addr>() {
-        Ok(_) => Form::Address,
-        Err(_) => Form::Name,
+    if Host::new(name).address().is_some() {
+        Form::Address
+    } else if name.starts_with('[') || name.contains(':') || is_hex_number {
+        Form::InvalidAddress
+    } else {
+        Form::Name
     }
 }
 

@@ -28,6 +28,7 @@ fn refused() -> Reason {
         step: CallStep::Connect,
         error: "refused".to_owned(),
         address: String::new(),
+        tried: Vec::new(),
         is_expired: false,
         is_rejection: false,
         symptom: Some(PortSymptom::Refuses),
@@ -181,6 +182,36 @@ fn missing_majority_is_counted() {
         &["unreachable"; 3],
         "Cannot query a controller at host2:9093: refused",
     );
+}
+
+#[test]
+fn given_name_is_outdated_only_if_it_cannot_be_that_of_a_stopped_voter() {
+    let refused_at = |sockets: &[&str]| {
+        let mut reason = refused();
+        if let Reason::Failed(call) = &mut reason {
+            call.tried = sockets.iter().map(|it| it.parse().unwrap()).collect();
+        }
+        Err(reason)
+    };
+    for (given_sockets, is_outdated) in [
+        (&["10.0.0.9:9093"][..], true),
+        (&["10.0.0.2:9093"], false),
+        (&[], false),
+    ] {
+        let mut survey = Survey::healthy();
+        survey.0[2].view = refused_at(&["10.0.0.2:9093"]);
+        survey.0.push(Answer {
+            address: address_of(&endpoint(9)),
+            route: AnswerRoute::UserGiven,
+            since_return_ms: None,
+            view: refused_at(given_sockets),
+        });
+
+        let findings = compare_controllers(&Quorum::new(&survey.0), None);
+        let mut checks = findings.iter().map(|finding| finding.check);
+        let is_reported = checks.any(|check| check == Check::GhostRegistration);
+        assert_eq!(is_reported, is_outdated, "{given_sockets:?}");
+    }
 }
 
 #[test]

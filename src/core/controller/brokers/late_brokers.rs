@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use crate::controller::View;
 use crate::image::{Broker, Image};
 use crate::records::Endpoint;
-use crate::types::{BrokerEpoch, Instant, NodeId};
+use crate::types::{BrokerEpoch, Host, Instant, NodeId};
 
 /// The limit of the extension, from the activation on. With Kafka's default timeouts, about one
 /// broker in 2,000 needs longer. One that runs but can reach no controller must be fenced at last.
@@ -143,14 +143,14 @@ impl LateBrokers {
 }
 
 /// For each registered host, the brokers that have a listener there, each with its port.
-struct RegisteredAddresses<'a>(BTreeMap<&'a str, Vec<(NodeId, u16)>>);
+struct RegisteredAddresses<'a>(BTreeMap<Host<'a>, Vec<(NodeId, u16)>>);
 
 impl<'a> RegisteredAddresses<'a> {
     fn of(image: &'a Image) -> Self {
         let mut users = BTreeMap::<_, Vec<_>>::new();
         for broker in image.brokers().values() {
             for endpoint in &broker.endpoints {
-                let host_users = users.entry(endpoint.host.as_str()).or_default();
+                let host_users = users.entry(Host::new(&endpoint.host)).or_default();
                 host_users.push((broker.id, endpoint.port));
             }
         }
@@ -162,15 +162,15 @@ impl<'a> RegisteredAddresses<'a> {
     /// A host that several brokers have registered is a load balancer or `localhost`, where another
     /// process may answer for a dead broker. It is used only if the broker has no host of its own,
     /// as when all brokers run on one machine, and then only with a port of its own.
-    fn own_endpoints<'b>(&self, broker: &'b Broker) -> Vec<&'b Endpoint> {
-        let ports_of_others = |endpoint: &Endpoint| {
-            let users = self.0.get(endpoint.host.as_str()).into_iter().flatten();
+    fn own_endpoints(&self, broker: &'a Broker) -> Vec<&'a Endpoint> {
+        let ports_of_others = |endpoint: &'a Endpoint| {
+            let users = self.0.get(&Host::new(&endpoint.host)).into_iter().flatten();
             let others = users.filter(|(id, _)| *id != broker.id);
             others.map(|(_, port)| *port)
         };
-        let has_own_host = |endpoint: &&Endpoint| ports_of_others(endpoint).next().is_none();
+        let has_own_host = |endpoint: &&'a Endpoint| ports_of_others(endpoint).next().is_none();
         let has_own_port =
-            |endpoint: &&Endpoint| ports_of_others(endpoint).all(|port| port != endpoint.port);
+            |endpoint: &&'a Endpoint| ports_of_others(endpoint).all(|port| port != endpoint.port);
 
         let on_own_host = Vec::from_iter(broker.endpoints.iter().filter(has_own_host));
         if on_own_host.is_empty() {

@@ -14,7 +14,7 @@ use crate::image::{Broker, ScanPosition};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord, SupportedFeature};
 use crate::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use crate::types::ids::{base64url, is_reserved};
-use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, Uuid, quote};
+use crate::types::{ApiError, BrokerEpoch, ErrorCode, HostPort, NodeId, Uuid};
 
 /// Registers a broker. It starts fenced unless the same incarnation updates its registration.
 ///
@@ -30,7 +30,7 @@ pub(in crate::controller) fn decide(
 ) -> Result<Decision, ApiError> {
     let registered_broker = view.image.broker(NodeId(request.broker_id.0));
     let listener = request.listeners.first();
-    let address = listener.map(|first| format!("{}:{}", quote(&first.host), first.port));
+    let address = listener.map(|first| HostPort::new(&first.host, first.port).quoted());
     let pending = PendingRegistration {
         version,
         previous_epoch: registered_broker.map(|broker| broker.epoch),

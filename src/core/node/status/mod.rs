@@ -238,15 +238,6 @@ impl Replica {
             ..Self::default()
         }
     }
-
-    /// Formats `host:port`, with brackets around an IPv6 address.
-    pub fn address(host: &str, port: u16) -> String {
-        if host.contains(':') {
-            format!("[{host}]:{port}")
-        } else {
-            format!("{host}:{port}")
-        }
-    }
 }
 
 /// A connection from this node to another one.

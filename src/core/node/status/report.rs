@@ -62,7 +62,7 @@ fn voter_status(raft: &Raft, voter: &VoterNode) -> Replica {
     Replica {
         id: voter.key.id,
         directory_id: voter.key.directory,
-        address: peer.map(|peer| Replica::address(&peer.host, peer.port)),
+        address: peer.map(|peer| peer.address().to_string()),
         log_end: voter.key.names(raft.key()).then(|| raft.log_end()),
         ..Replica::default()
     }

@@ -98,7 +98,6 @@ fn leader_reports_its_role_and_the_addresses_of_the_voters() {
     let status = bench.node.status(bench.now());
     assert_eq!((status.role, status.is_active), (RoleName::Leader, true));
     assert_eq!(status.voters[0].address.as_deref(), Some("localhost:9093"));
-    assert_eq!(Replica::address("::1", 9093), "[::1]:9093");
 }
 
 #[test]

@@ -18,7 +18,7 @@ use crate::raft::leader::LeaderContext;
 use crate::raft::leader::serve::NOT_LEADER_MESSAGE;
 use crate::raft::messages::{
     AddVoterRequest, CallFault, ChangeVoterResponse, ControlRecord, LeaderHint, PeerRequest,
-    PeerResponse, RemoveVoterRequest, Response, VoterNode,
+    PeerResponse, RemoveVoterRequest, Response, VoterNode, endpoint_address,
 };
 use crate::raft::output::PeerName;
 use crate::raft::step::Step;
@@ -462,14 +462,15 @@ impl LeaderContext<'_> {
     pub(in crate::raft) fn warn_of_replaced_directory(&mut self, observer: ReplicaKey) {
         let mut voters = self.voters.nodes().iter();
         if let Some(voter) = voters.find(|node| node.key.id == observer.id)
-            && let Some((_, host, port)) = self.config.endpoints.first()
+            && let Some(endpoint) = self.config.endpoints.first()
             && self
                 .state
                 .voter_changes
                 .warned_of_new_directory
                 .insert(observer.id)
         {
-            let [remove, add] = replace_voter_commands(&format!("{host}:{port}"), None, voter.key);
+            let address = endpoint_address(endpoint).to_string();
+            let [remove, add] = replace_voter_commands(&address, None, voter.key);
             tracing::warn!(
                 "Node {} fetches with directory id {}, but the voter has directory id {}, so the \
                  node does not vote. If the node's disk was replaced, run `{remove}`, then \

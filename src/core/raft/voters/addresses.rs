@@ -5,22 +5,25 @@ use std::collections::BTreeSet;
 use super::endpoints::is_local_host;
 use super::{VoterSetSource, Voters};
 use crate::raft::config::RaftConfig;
-use crate::raft::messages::{Endpoint, LeaderHint, VoterNode};
+use crate::raft::messages::{Endpoint, LeaderHint, VoterNode, endpoint_address};
 use crate::raft::output::{Peer, PeerName};
 use crate::raft::roles::Follower;
-use crate::types::{Epoch, NodeId};
+use crate::types::{Epoch, Host, HostPort, NodeId};
 
 /// The voters of `controller.quorum.voters`. This node has its advertised endpoints instead, if its
 /// listed address may not serve the brokers.
 pub(in crate::raft) fn static_voter_set(config: &RaftConfig) -> Vec<VoterNode> {
-    let is_local =
-        |endpoints: &[Endpoint]| endpoints.iter().any(|(_, host, _)| is_local_host(host));
+    let is_local = |endpoints: &[Endpoint]| {
+        endpoints
+            .iter()
+            .any(|(_, host, _)| is_local_host(Host::new(host)))
+    };
     let mut voters = config.static_voters.clone();
 
     // Several loopback addresses stand for several hosts on one machine.
     let endpoints = voters.iter().flat_map(|voter| &voter.endpoints);
-    let hosts = BTreeSet::from_iter(endpoints.map(|(_, host, _)| host));
-    let is_loopback_network = hosts.len() > 1 && hosts.iter().all(|host| is_local_host(host));
+    let hosts = BTreeSet::from_iter(endpoints.map(|(_, host, _)| Host::new(host)));
+    let is_loopback_network = hosts.len() > 1 && hosts.into_iter().all(is_local_host);
 
     // No election tests the listed address of an only voter.
     let is_untested = voters.len() == 1 && !is_local(&config.endpoints);
@@ -68,7 +71,10 @@ impl Voters {
         let advertised = config.endpoints.first()?;
         let mut listed = self.endpoints(config.node.id).iter();
         let on_first_listener = listed.find(|(name, ..)| name == config.peer_listener())?;
-        (on_first_listener != advertised).then_some(on_first_listener)
+
+        // `format` stores an IPv6 address in full, while configs usually have the short form.
+        let is_outdated = endpoint_address(on_first_listener) != endpoint_address(advertised);
+        is_outdated.then_some(on_first_listener)
     }
 
     /// Whether a leader announces its address in the voter set instead of the one that it
@@ -134,9 +140,9 @@ impl Voters {
 
     /// The name of the listener on which a voter has the address of one of the bootstrap servers.
     fn bootstrap_listener(&self, config: &RaftConfig) -> Option<&str> {
-        let is_bootstrap_server = |(_, host, port): &&Endpoint| {
+        let is_bootstrap_server = |endpoint: &&Endpoint| {
             let mut servers = config.bootstrap.iter();
-            servers.any(|(server_host, server_port)| server_host == host && server_port == port)
+            servers.any(|(host, port)| HostPort::new(host, *port) == endpoint_address(endpoint))
         };
 
         let mut endpoints = self.nodes().iter().flat_map(|voter| &voter.endpoints);

@@ -11,7 +11,7 @@ use crate::raft::leader::LeaderContext;
 use crate::raft::messages::{CallFault, Endpoint, PeerRequest, PeerResponse, VoterNode};
 use crate::raft::output::{Output, Peer, PeerName};
 use crate::raft::step::Step;
-use crate::types::{ErrorCode, NodeId};
+use crate::types::{ErrorCode, Host, NodeId};
 
 /// The result of an UpdateRaftVoter request that the voter should repeat later.
 const TIMED_OUT: Result<(), ErrorCode> = Err(ErrorCode::RequestTimedOut);
@@ -62,7 +62,7 @@ impl LeaderContext<'_> {
         let id = new_entry.key.id;
         let has_local_host = |endpoints: &[Endpoint]| {
             let peer = self.peer_at(id, endpoints);
-            peer.is_some_and(|peer| is_local_host(&peer.host))
+            peer.is_some_and(|peer| is_local_host(Host::new(&peer.host)))
         };
 
         has_local_host(&new_entry.endpoints)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::raft::messages::{Endpoint, VoterNode};
 use crate::types::ids::base64url;
-use crate::types::{NodeId, ReplicaKey};
+use crate::types::{Host, HostPort, NodeId, ReplicaKey};
 
 /// A voter may have at most this many endpoints, which is more than any real node has.
 const ENDPOINTS_MAX: usize = 64;
@@ -61,18 +61,15 @@ pub(super) fn format_endpoints(endpoints: &[Endpoint]) -> String {
 }
 
 /// Whether a host means "this machine" on every machine.
-pub(super) fn is_local_host(host: &str) -> bool {
-    let address = host.parse::<core::net::IpAddr>();
-    host.is_empty()
-        || host.eq_ignore_ascii_case("localhost")
-        || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
+pub(super) fn is_local_host(host: Host<'_>) -> bool {
+    host.is_loopback() || host.is_wildcard()
 }
 
 /// Formats endpoints as `advertised.listeners` does.
 pub(in crate::raft) fn format_urls(endpoints: &[Endpoint]) -> String {
     let urls = endpoints
         .iter()
-        .map(|(name, host, port)| format!("{name}://{host}:{port}"));
+        .map(|(name, host, port)| format!("{name}://{}", HostPort::new(host, *port)));
     urls.collect::<Vec<_>>().join(",")
 }
 

@@ -200,6 +200,34 @@ fn answer_is_unknown_without_any_acl_or_with_an_unknown_address() {
 }
 
 #[test]
+fn answer_is_unknown_where_kafkas_rules_for_hosts_differ() {
+    // The host of an ACL that denies, the client's address, and the answer.
+    for (host, client, allowed) in [
+        ("2001:db8:0:0:0:0:0:1", "2001:db8::1", Some(false)),
+        ("10.0.0.1", "::ffff:10.0.0.1", Some(false)),
+        ("2001:db8::/32", "2001:db8::1", Some(false)),
+        ("2001:db8::1", "2001:db8::2", Some(true)),
+        ("localhost", "127.0.0.1", Some(true)),
+        ("2001:db8::1", "2001:db8::1", None),
+        ("::ffff:10.0.0.1", "10.0.0.1", None),
+        ("010.0.0.1", "10.0.0.1", None),
+        ("fe80:0:0:0:0:0:0:1", "fe80::1", None),
+    ] {
+        let mut image = Image::empty();
+        add(&mut image, &["2", "*", "3", "User:*", "*", "2", "3"]);
+        add(&mut image, &["2", "*", "3", "User:*", host, "2", "2"]);
+        let question = Question {
+            host: client.parse().ok(),
+            ..reading("User:a")
+        };
+
+        let found = answer(&question, &image);
+        assert_eq!(found.allowed, allowed, "{host} {client}");
+        assert_eq!(found.reason.contains("release"), allowed.is_none());
+    }
+}
+
+#[test]
 fn answer_without_the_group_is_partial() {
     let (mut image, mut question) = (Image::empty(), reading("User:a"));
     for (kind, end) in [("2", "no such ACL at all."), ("3", "--group NAME).")] {

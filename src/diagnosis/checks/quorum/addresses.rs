@@ -3,25 +3,48 @@
 use kraftd_common::reason::CallStep;
 
 use super::reachability::FATAL_FAULT_WARNING;
-use crate::facts::members::Quorum;
+use crate::facts::members::{Controller, Quorum};
 use crate::facts::voter::{Answer, AnswerRoute};
 use crate::{Check, Finding};
 
 /// Whether nothing listens at an address that the user has given, while the quorum has a leader and
-/// this process can reach the advertised addresses. The caller has checked that no voter has this
-/// address.
+/// this process can reach the advertised addresses, and no voter has that address.
 fn is_outdated_address(quorum: &Quorum<'_>, answer: &Answer) -> bool {
     let step = answer.failure().map(|failure| failure.step);
     matches!(step, Some(CallStep::Name | CallStep::Connect))
         && quorum.leader().is_some()
         && !quorum.is_outside_network
+        && !quorum.members.iter().any(|it| may_be_alias(answer, it))
+}
+
+/// Whether the address of `answer` may be another name of a member that does not respond either.
+/// Two names are known to differ only if both have resolved.
+fn may_be_alias(answer: &Answer, member: &Controller<'_>) -> bool {
+    let (Some(own), Some(failure)) = (member.answer, answer.failure()) else {
+        return false;
+    };
+    let Some(own_failure) = own.failure() else {
+        return false;
+    };
+
+    let have_resolved = !failure.tried.is_empty() && !own_failure.tried.is_empty();
+    if have_resolved {
+        let mut tried = failure.tried.iter();
+        return tried.any(|socket| own_failure.tried.contains(socket));
+    }
+    !answer.address.differs_from(&own.address)
 }
 
 /// Builds the finding for an outdated address in the operator's list of controllers. The cluster
 /// itself has no problem.
 fn outdated_address_finding(answer: &Answer) -> Finding {
     let address = &answer.address;
-    let text = format!("No controller listens at {address}, and no voter has that address.");
+    let text = match answer.failure().map(|failure| failure.step) {
+        Some(CallStep::Name) => {
+            format!("{address} does not resolve, and no voter advertises that name.")
+        }
+        _ => format!("No controller listens at {address}, and no voter has that address."),
+    };
     let advice = "If that controller was removed, take its address out of --bootstrap-controller, \
                   or out of the saved connection profile. If it has moved, put in its new one.";
     Finding::new(Check::GhostRegistration, text, advice)

@@ -24,6 +24,7 @@ fn port_failure(symptom: PortSymptom) -> Reason {
         step: CallStep::Connect,
         error: format!("{symptom:?}"),
         address: "b2:9092".to_owned(),
+        tried: Vec::new(),
         is_expired: false,
         is_rejection: false,
         symptom: Some(symptom),

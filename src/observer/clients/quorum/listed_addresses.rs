@@ -99,7 +99,8 @@ async fn resolve_voters(plan: &AddressTestPlan) -> VoterSockets {
 
 /// The IP addresses and the port of `address`. Empty if the name does not resolve in time.
 async fn resolve(address: &HostPort) -> Vec<SocketAddr> {
-    match timeout(STEP_LIMIT, lookup_host((&*address.host, address.port))).await {
+    let host = address.host().bare();
+    match timeout(STEP_LIMIT, lookup_host((&*host, address.port))).await {
         Ok(Ok(sockets)) => sockets.collect(),
         _ => Vec::new(),
     }

@@ -57,6 +57,7 @@ pub(crate) async fn read(
         step: unusable.step,
         error: unusable.text,
         address: address.to_string(),
+        tried: Vec::new(),
         is_expired: false,
         is_rejection: unusable.is_rejection || unusable.is_wrong_port,
         symptom: unusable.symptom,

@@ -1,7 +1,7 @@
 //! A change as JSON, with its type and its place in the tree.
 
-use kraftd_core::node::Replica;
 use kraftd_core::raft::VoterNode;
+use kraftd_core::types::HostPort;
 use kraftd_core::types::features::{METADATA_VERSION, MetadataVersion};
 use kraftd_core::types::ids::base64url;
 use serde_json::{Value, json};
@@ -138,7 +138,7 @@ const fn verb(values: &[Value; 2]) -> &'static str {
 fn voter(voter: &VoterNode) -> Value {
     let endpoints = voter.endpoints.iter();
     let urls =
-        endpoints.map(|(name, host, port)| format!("{name}://{}", Replica::address(host, *port)));
+        endpoints.map(|(name, host, port)| format!("{name}://{}", HostPort::new(host, *port)));
     json!({
         "id": voter.key.id.0,
         "directoryId": base64url(voter.key.directory),

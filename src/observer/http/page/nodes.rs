@@ -51,7 +51,7 @@ fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
 fn listeners(endpoints: &[Endpoint]) -> Html {
     html! {
         @for endpoint in endpoints {
-            (address(&Replica::address(&endpoint.host, endpoint.port))) " "
+            (address(&endpoint.address().to_string())) " "
         }
     }
 }

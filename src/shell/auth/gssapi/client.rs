@@ -1,5 +1,6 @@
 //! The client side of GSSAPI.
 
+use kraftd_core::types::Host;
 use libgssapi::context::{ClientCtx, CtxFlags, SecurityContext as _};
 use libgssapi::credential::CredUsage;
 use libgssapi::name::Name;
@@ -26,7 +27,7 @@ impl Initiator {
 
     /// Starts a SASL exchange with the server at `host`.
     pub(in crate::auth) fn start(&self, host: &str) -> Box<dyn ClientExchange> {
-        let host = host.trim_matches(['[', ']']);
+        let host = Host::new(host).bare();
         Box::new(Exchange::Start {
             principal: self.0.principal.clone(),
             service: format!("{}@{host}", self.0.service),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use hyper::Uri;
 use hyper::http::uri::Scheme;
+use kraftd_core::types::Host;
 
 use super::proxy::{Proxies, bracketed};
 use crate::config::Severity;
@@ -181,8 +182,7 @@ impl HttpUrl {
     }
 
     fn is_loopback(&self) -> bool {
-        let address = self.host.parse::<std::net::IpAddr>();
-        self.host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|ip| ip.is_loopback())
+        Host::new(&self.host).is_loopback()
     }
 
     /// The host and port in the form of `Host` headers and URLs.

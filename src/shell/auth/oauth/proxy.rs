@@ -70,7 +70,8 @@ impl Proxies {
     }
 }
 
-/// A host as it is written in a URL: an IPv6 address has brackets.
+/// A host as it is written in a URL: an IPv6 address has brackets. It keeps its spelling, because
+/// Java compares URLs with patterns as texts.
 pub(super) fn bracketed(host: &str) -> String {
     if host.contains(':') {
         format!("[{host}]")
@@ -116,7 +117,7 @@ impl fmt::Display for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = match self.host.rsplit_once('@') {
             Some((_, host)) => format!("[hidden]@{}", quote(host)),
-            None => quote(&self.host),
+            None => quote(&bracketed(&self.host)),
         };
         write!(f, "{host}:{} (-D{})", self.port, self.property)
     }

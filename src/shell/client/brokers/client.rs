@@ -48,13 +48,6 @@ pub struct Recipient {
     pub address: HostPort,
 }
 
-pub fn address_of(endpoint: &Endpoint) -> HostPort {
-    HostPort {
-        host: endpoint.host.clone(),
-        port: endpoint.port,
-    }
-}
-
 impl BrokerClient {
     /// Creates a client that selects listeners by their protocol alone.
     pub fn new(settings: PeerSettings, cluster_id: &str) -> Self {
@@ -78,7 +71,7 @@ impl BrokerClient {
     pub(super) fn recipient(&self, broker: &Broker) -> Option<Recipient> {
         Some(Recipient {
             broker: broker.id,
-            address: address_of(self.endpoint(broker)?),
+            address: self.endpoint(broker)?.address(),
         })
     }
 
@@ -284,6 +277,7 @@ impl FailedQuery {
                 step: self.step,
                 error: error.chars().take(ERROR_CHARS_MAX).collect(),
                 address,
+                tried: Vec::new(),
                 is_expired: self.is_expired,
                 is_rejection,
                 symptom: self.symptom,

@@ -1,7 +1,6 @@
 //! Probes every registered listener of the brokers, for a command that has no credentials for them.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ use kraftd_core::types::{NodeId, PortState};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::client::address_of;
 use super::probe::{LIMIT, connect};
 use crate::config::HostPort;
 
@@ -34,8 +32,7 @@ impl Probe {
     }
 
     fn is_loopback(&self) -> bool {
-        let host = &self.address.host;
-        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+        self.address.host().is_loopback()
     }
 
     fn failure(&self) -> Reason {
@@ -50,6 +47,7 @@ impl Probe {
                 self.listener
             ),
             address: self.address.to_string(),
+            tried: Vec::new(),
             is_expired: false,
             is_rejection: false,
             symptom: None,
@@ -68,7 +66,7 @@ pub async fn probe_listeners(image: &Image) -> BTreeMap<NodeId, Result<(), Reaso
         broker.endpoints.iter().map(|endpoint| Probe {
             broker: broker.id,
             listener: endpoint.name.clone(),
-            address: address_of(endpoint),
+            address: endpoint.address(),
             state: PortState::Unknown,
         })
     });

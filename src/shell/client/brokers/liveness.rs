@@ -11,7 +11,6 @@ use kraftd_core::image::Broker;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::NodeId;
 use rustls::crypto::aws_lc_rs::default_provider;
-use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, ContentType, RootCertStore};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -73,7 +72,7 @@ async fn begin_handshake(mut stream: TcpStream, host: &str) -> anyhow::Result<()
         .with_root_certificates(RootCertStore::empty())
         .with_no_client_auth();
     // A proxy in front of the broker routes by this name.
-    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
+    let name = crate::net::server_name(host)?;
     let mut client_hello = Vec::new();
     ClientConnection::new(Arc::new(config), name)?.write_tls(&mut client_hello)?;
 

@@ -30,7 +30,7 @@ use kraftd_core::types::PortState;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery, QueryFailure};
 use tokio::runtime::Handle;
 
-pub use self::client::{BrokerClient, Recipient, address_of};
+pub use self::client::{BrokerClient, Recipient};
 pub use self::listeners::probe_listeners;
 pub use self::liveness::answering_brokers;
 pub use self::pool::{PARALLEL_QUERIES_MAX, Pool, Target};

@@ -16,7 +16,7 @@ use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::client::{BrokerClient, FailedQuery, Recipient, address_of, is_closed_while_kept};
+use super::client::{BrokerClient, FailedQuery, Recipient, is_closed_while_kept};
 use super::cluster::ListedTopic;
 use super::log_ends::{self, Identified};
 use crate::client::peer::connection::Connection;
@@ -125,7 +125,7 @@ impl Pool {
 
     pub fn target(&self, broker: &Broker) -> Target {
         let client = &self.client;
-        let address = client.endpoint(broker).map(address_of);
+        let address = client.endpoint(broker).map(|endpoint| endpoint.address());
         let listener = client.listener.as_deref();
         let wanted = listener.unwrap_or_else(|| client.settings.protocol().name());
         Target {

@@ -183,7 +183,8 @@ impl Visit {
         let late = || QueryFailure::Failed("no response in time".to_owned());
         let mut kept = pool.idle(&target);
         let client = &pool.client;
-        let address = (&*to.address.host, to.address.port);
+        let host = to.address.host().bare();
+        let address = (&*host, to.address.port);
         match timeout(SILENCE, client.metadata_offset(&mut kept, &to)).await {
             Ok(Ok(offset)) if offset >= 0 => self.reaction = OffsetQueryResult::Applied(offset),
             Ok(result) => self.failure = result.err(),

@@ -298,12 +298,13 @@ impl Connector {
         let is_repeated = lock(&self.status).error.as_deref() == Some(reason);
         self.set_closed(reason);
         let name = self.name;
+        let address = HostPort::new(host, *port);
         if was_open {
-            tracing::info!("Connection to {name} at {host}:{port} ended: {reason}");
+            tracing::info!("Connection to {name} at {address} ended: {reason}");
         } else if is_repeated {
-            tracing::debug!("Cannot connect to {name} at {host}:{port}: {reason}");
+            tracing::debug!("Cannot connect to {name} at {address}: {reason}");
         } else {
-            tracing::info!("Cannot connect to {name} at {host}:{port}: {reason}");
+            tracing::info!("Cannot connect to {name} at {address}: {reason}");
         }
     }
 }
@@ -594,11 +595,12 @@ impl Connection<'_> {
                 lock(&connector.status).error = None;
                 lock(&connector.demand).is_lost = false;
                 let (host, port) = &self.target;
+                let address = HostPort::new(host, *port);
                 // A node without a leader replaces its bootstrap connections every few seconds.
                 if lock(&connector.fruitless_since).take().is_some() {
-                    tracing::debug!("Reconnected to {} at {host}:{port}", connector.name);
+                    tracing::debug!("Reconnected to {} at {address}", connector.name);
                 } else {
-                    tracing::info!("Connected to {} at {host}:{port}", connector.name);
+                    tracing::info!("Connected to {} at {address}", connector.name);
                 }
                 if let PeerName::Node(peer) = connector.name {
                     connector.notify(Event::PeerFound { peer, pre_vote });

@@ -79,7 +79,10 @@ pub(in crate::client) async fn connect(
             Vec::from_iter(each.map(|(address, reason)| format!("{address}: {reason}"))).join("; ")
         }
     };
-    Err(PeerError::new(fault, text).at(CallStep::Connect))
+    Err(PeerError {
+        tried: addresses.to_vec(),
+        ..PeerError::new(fault, text).at(CallStep::Connect)
+    })
 }
 
 /// Enables TCP keepalive and TCP_NODELAY. Keepalive detects a failed link of an idle connection,

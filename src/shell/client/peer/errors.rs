@@ -1,6 +1,7 @@
 //! Network errors of connections to other controllers.
 
 use std::io;
+use std::net::SocketAddr;
 
 use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason};
 use kraftd_core::raft::CallFault;
@@ -23,6 +24,8 @@ pub struct PeerError {
     /// The port has accepted the connection, but has not responded to one of its first messages.
     pub(super) is_unserved: bool,
     pub step: CallStep,
+    /// The IP addresses that were tried, if no connection was made to any of them.
+    pub(super) tried: Vec<SocketAddr>,
 }
 
 impl PeerError {
@@ -34,6 +37,7 @@ impl PeerError {
             tls_failure: None,
             is_unserved: false,
             step: CallStep::Request,
+            tried: Vec::new(),
         }
     }
 
@@ -81,6 +85,7 @@ impl PeerError {
         Reason::Failed(FailedCall {
             symptom: self.symptom(),
             step: self.step,
+            tried: self.tried.clone(),
             is_expired: self.is_expired(),
             is_rejection: self.is_rejection,
             error: self.text,

@@ -42,7 +42,7 @@ use std::sync::{Arc, Mutex};
 use kraftd_core::controller::brokers::register_controller::Registration;
 use kraftd_core::node::Event;
 use kraftd_core::raft::{CallFault, Peer, PeerName, PeerRequest};
-use kraftd_core::types::CallId;
+use kraftd_core::types::{CallId, HostPort};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
@@ -176,7 +176,7 @@ impl Peers {
         match peer.name {
             PeerName::Node(id) => id == settings.node_id,
             PeerName::Bootstrap(_) | PeerName::Moved(_) => {
-                own.any(|(host, port)| *host == peer.host && *port == peer.port)
+                own.any(|(host, port)| HostPort::new(host, *port) == peer.address())
             }
         }
     }

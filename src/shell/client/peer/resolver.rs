@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
+use kraftd_core::types::Host;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -31,13 +32,13 @@ pub(super) type Resolve = Arc<dyn Fn(String, u16) -> Resolving + Send + Sync>;
 /// The receiver for the result of a lookup, which is `None` while the lookup runs.
 type Lookup = watch::Receiver<Option<Result<Vec<SocketAddr>, PeerError>>>;
 
-struct Host {
+struct HostLookups {
     lookup: Lookup,
     /// The addresses from the last successful lookup before `lookup`.
     known: Option<Vec<SocketAddr>>,
 }
 
-impl Host {
+impl HostLookups {
     /// Whether the lookup still runs. It does not if its task has ended with its runtime.
     fn is_running(&self) -> bool {
         self.lookup.borrow().is_none() && self.lookup.has_changed().is_ok()
@@ -46,7 +47,7 @@ impl Host {
 
 pub(in crate::client) struct Resolver {
     resolve: Resolve,
-    hosts: Mutex<HashMap<(String, u16), Host>>,
+    hosts: Mutex<HashMap<(String, u16), HostLookups>>,
 }
 
 /// The system's resolver, for all connections of the process.
@@ -54,6 +55,7 @@ pub(in crate::client) fn system() -> Arc<Resolver> {
     static SYSTEM: LazyLock<Arc<Resolver>> = LazyLock::new(|| {
         Resolver::new(Arc::new(|host, port| {
             Box::pin(async move {
+                let host = Host::new(&host).bare().into_owned();
                 let found = tokio::net::lookup_host((host, port)).await?;
                 Ok(found.take(ADDRESSES_MAX).collect())
             })
@@ -111,7 +113,7 @@ impl Resolver {
         });
 
         let result = (lookup.clone(), known.clone());
-        hosts.insert(key, Host { lookup, known });
+        hosts.insert(key, HostLookups { lookup, known });
         result
     }
 }

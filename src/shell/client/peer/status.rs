@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use kraftd_core::raft::PeerName;
+use kraftd_core::types::HostPort;
 
 /// The status of the connection to another node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +28,12 @@ pub struct PeerStatus {
 }
 
 impl PeerStatus {
+    /// The peer's host and port.
+    #[must_use]
+    pub fn address(&self) -> HostPort {
+        HostPort::new(&self.host, self.port)
+    }
+
     pub(super) const fn new(name: PeerName) -> Self {
         Self {
             name,
@@ -43,7 +50,7 @@ impl PeerStatus {
 
 impl std::fmt::Display for PeerStatus {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} at {}:{}", self.name, self.host, self.port)?;
+        write!(f, "{} at {}", self.name, self.address())?;
         if self.addresses.is_empty() {
             f.write_str(" (not resolved)")?;
         } else {

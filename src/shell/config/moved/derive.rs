@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use kraftd_core::types::NodeId;
+use kraftd_core::types::{Host, NodeId};
 
 use super::combine;
 use super::error::{MoveError, OverrideError};
@@ -295,7 +295,7 @@ fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
     // With only the controller listener in `advertised.listeners`, a broker would advertise none of
     // its own.
     let may_advertise = !file.is_broker() || !advertised.is_empty();
-    let is_same_host = (voter.controller_address()).is_some_and(|old| old.host == address.host);
+    let is_same_host = (voter.controller_address()).is_some_and(|old| old.host() == address.host());
 
     let names = voter.controller_listeners();
     for mut endpoint in voter.endpoints(LISTENERS) {
@@ -309,7 +309,7 @@ fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
             endpoint.host.clone_from(&address.host);
         }
         bound.push(endpoint.text());
-        if endpoint.host != address.host && may_advertise {
+        if Host::new(&endpoint.host) != address.host() && may_advertise {
             endpoint.host.clone_from(&address.host);
             advertised.push(endpoint.text());
         }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use kraftd_core::keys::{self, split_list, trim};
-use kraftd_core::types::NodeId;
+use kraftd_core::types::{Host, NodeId};
 
 use super::error::MoveError;
 use crate::config::finding::{HIDDEN, shown_value};
@@ -281,9 +281,9 @@ impl NodeFile {
 
 /// Normalizes a host, so that the usual ways to write it give one name.
 pub(super) fn machine(host: &str) -> String {
-    match host {
+    match &*Host::new(host).bare() {
         "127.0.0.1" | "::1" => "localhost".to_owned(),
-        _ => host.to_lowercase(),
+        bare => bare.to_lowercase(),
     }
 }
 
@@ -315,7 +315,7 @@ impl Endpoint {
 
     /// Whether the host means the same on every machine.
     pub(super) fn is_portable(&self) -> bool {
-        ["", voters::WILDCARD, "::"].contains(&self.host.as_str()) || self.host.contains("${")
+        Host::new(&self.host).is_wildcard() || self.host.contains("${")
     }
 
     fn address(&self) -> Option<HostPort> {

@@ -2,9 +2,8 @@
 //! subjectAltName or, without any, with the CN of the subject.
 
 use std::fmt;
-use std::net::IpAddr;
 
-use kraftd_core::types::quote;
+use kraftd_core::types::{Host, quote};
 
 use crate::pki::{Certificate, GeneralName};
 
@@ -35,7 +34,7 @@ pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>
 /// The names that match a host. Name constraints apply to the same list.
 pub(super) fn matching<'a>(certificate: &'a Certificate<'_>, host: &str) -> Vec<GeneralName<'a>> {
     let host = host.strip_suffix('.').unwrap_or(host);
-    let address = host.parse::<IpAddr>().ok().map(GeneralName::of_address);
+    let address = Host::new(host).address().map(GeneralName::of_address);
     let mut names = names(certificate);
     names.retain(|name| match (name, &address) {
         (GeneralName::Address(own), Some(GeneralName::Address(wanted))) => own == wanted,
@@ -71,7 +70,7 @@ pub(super) fn check(certificate: &Certificate<'_>, host: &str) -> Result<(), Hos
         return Ok(());
     }
 
-    let is_address = host.parse::<IpAddr>().is_ok();
+    let is_address = Host::new(host).address().is_some();
     let mut names = names(certificate);
     names.retain(|name| matches!(name, GeneralName::Address(_)) == is_address);
 

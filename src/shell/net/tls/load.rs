@@ -35,6 +35,7 @@ pub(super) struct Loaded {
     pub(super) has_trust_store: bool,
     pub(super) trust: Arc<Trust>,
     pub(super) checks_clients: bool,
+    pub(super) requires_certificate: bool,
     pub(super) checks_host: bool,
     /// The config that has the keys, for findings.
     pub(super) keys_setting: &'static str,
@@ -117,6 +118,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
         has_trust_store: settings.trust.is_some(),
         trust,
         checks_clients: settings.client_auth != ClientAuth::None,
+        requires_certificate: settings.client_auth == ClientAuth::Required,
         checks_host: settings.checks_host,
         keys_setting: at,
     })

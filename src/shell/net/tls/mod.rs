@@ -30,10 +30,10 @@ use std::{fmt, io};
 use arc_swap::ArcSwap;
 pub use error::{AcceptError, TlsConfigError};
 pub use expiry::{Expiry, Urgency};
-use kraftd_core::types::Principal;
+use kraftd_core::types::{Host, Principal};
 use load::Loaded;
 use reload::Watch;
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::{InvalidDnsNameError, ServerName, UnixTime};
 pub use self_test::SelfTest;
 use settings::Usage;
 use tokio::net::TcpStream;
@@ -59,6 +59,14 @@ struct Shared {
 
 /// The first byte of each TLS connection: a record of the type "handshake".
 const HANDSHAKE: u8 = 0x16;
+
+/// The name or IP address for which the server at `host` must have a certificate.
+pub(crate) fn server_name(host: &str) -> Result<ServerName<'static>, InvalidDnsNameError> {
+    match Host::new(host).address() {
+        Some(address) => Ok(address.into()),
+        None => host.to_owned().try_into(),
+    }
+}
 
 impl Tls {
     /// Reads the keystore, the truststore and the principal mapping rules of a listener.
@@ -191,8 +199,7 @@ impl Tls {
         let offer = own::Offer::new(&loaded.keys);
         client.client_auth_cert_resolver = Arc::clone(&offer) as _;
 
-        let bare = host.trim_start_matches('[').trim_end_matches(']');
-        let name = ServerName::try_from(bare.to_owned())
+        let name = server_name(host)
             .map_err(|_| format!("\"{}\" is not a host name", kraftd_core::types::quote(host)))
             .map_err(io::Error::other)?;
         let connector = TlsConnector::from(Arc::new(client));
@@ -236,6 +243,11 @@ impl Tls {
     pub fn explain(error: &io::Error) -> Option<String> {
         let is_tls = error.get_ref()?.is::<rustls::Error>();
         is_tls.then(|| words::handshake(error, Role::Server))
+    }
+
+    /// Whether the listener refuses a client without a certificate.
+    pub(crate) fn requires_certificate(&self) -> bool {
+        self.shared.loaded.load().requires_certificate
     }
 
     /// Whether the listener asks its clients for certificates.

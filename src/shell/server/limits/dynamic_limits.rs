@@ -5,7 +5,6 @@
 //! A value can have the variables of config providers. No message shows what they resolve to.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use kraftd_core::controller::Settings;
 use kraftd_core::controller::configs::{ignored_configs, min_isr_below_one, parse_dynamic_number};
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::BLOCKS_ALL;
-use kraftd_core::types::{NodeId, quote};
+use kraftd_core::types::{Host, NodeId, quote};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
@@ -88,7 +87,7 @@ fn values(
         // The lookup of a host name would send the provider's value to a name server.
         Some(value) => {
             let entries = config::per_ip_overrides(value.as_deref()?).ok()?;
-            let is_address = |(host, _): &(String, u32)| host.parse::<IpAddr>().is_ok();
+            let is_address = |(host, _): &(String, u32)| Host::new(host).address().is_some();
             entries.iter().all(is_address).then_some(entries)
         }
     });

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kraftd_core::controller;
 use kraftd_core::controller::configs::quotas::AlterClientQuotas;
-use kraftd_core::types::quote;
+use kraftd_core::types::{Host, quote};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -86,8 +86,8 @@ where
     let deadline = Instant::now() + time_max;
     // All at once, so that a name without an answer does not delay the others.
     let lookups = overrides.iter().map(|(host, max)| {
-        let address = host.parse::<IpAddr>();
-        let lookup = address.map_err(|_| tokio::spawn(lookup(host.clone())));
+        let address = Host::new(host).address();
+        let lookup = address.ok_or_else(|| tokio::spawn(lookup(host.clone())));
         (host, *max, lookup)
     });
     let lookups: Vec<_> = lookups.collect();
@@ -95,7 +95,7 @@ where
     let mut limits = HashMap::new();
     for (host, max, lookup) in lookups {
         let found = match lookup {
-            Ok(address) => Ok(vec![address.to_canonical()]),
+            Ok(address) => Ok(vec![address]),
             Err(mut task) => match timeout_at(deadline, &mut task).await {
                 Ok(found) => found.map_err(io::Error::other).flatten(),
                 Err(_) => {

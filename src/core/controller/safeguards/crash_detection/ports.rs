@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::controller::View;
 use crate::controller::safeguards::SafeguardPolicy;
 use crate::image::Broker;
-use crate::types::{BrokerEpoch, Instant, NodeId, PortState, quote};
+use crate::types::{BrokerEpoch, HostPort, Instant, NodeId, PortState};
 
 /// The delay before the first attempt to connect to a broker's listener, because a broker opens its
 /// ports only after its unfencing. The delay doubles with each attempt, up to about a minute.
@@ -286,7 +286,7 @@ impl PortProber {
             .map(|probe| {
                 (
                     probe.broker,
-                    format!("{}:{}", quote(&probe.host), probe.port),
+                    HostPort::new(&probe.host, probe.port).quoted(),
                 )
             })
     }

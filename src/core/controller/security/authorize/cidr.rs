@@ -1,6 +1,8 @@
 //! CIDR blocks as the hosts of ACLs (KIP-1276), such as `10.0.0.0/8` or `2001:db8::/32`.
 
-use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use core::net::{IpAddr, Ipv4Addr};
+
+use crate::types::Host;
 
 /// A CIDR block of IP addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,10 +74,14 @@ impl CidrBlock {
             return Err(CidrError::PrefixLengthOutOfRange(text));
         };
 
-        let network = parse_ipv6_address(address).ok_or(CidrError::Malformed(address))?;
-        if network.to_ipv4_mapped().is_some() {
-            return Err(CidrError::Ipv4Mapped(address));
-        }
+        // Java accepts the name of a zone only if its machine has that interface.
+        let host = Host::new(address);
+        let is_zone_valid = host.zone().is_none_or(|it| parse_digits(it, 9).is_some());
+        let network = match host.address().filter(|_| is_zone_valid) {
+            Some(IpAddr::V6(network)) => network,
+            Some(IpAddr::V4(_)) => return Err(CidrError::Ipv4Mapped(address)),
+            None => return Err(CidrError::Malformed(address)),
+        };
         let mask = u128::MAX.checked_shl(128 - prefix_length).unwrap_or(0);
         Ok(Self::V6(network.to_bits() & mask, mask))
     }
@@ -104,18 +110,4 @@ fn check_at_most(number: u32, most: u32) -> Result<u32, CidrError<'static>> {
         return Err(CidrError::OutOfRange { number, most });
     }
     Ok(number)
-}
-
-/// Parses an IPv6 address as Java does: brackets are optional, and a numeric zone id after `%` is
-/// accepted and ignored.
-fn parse_ipv6_address(text: &str) -> Option<Ipv6Addr> {
-    let unbracketed_text = text
-        .strip_prefix('[')
-        .and_then(|unbracketed_text| unbracketed_text.strip_suffix(']'));
-    let unbracketed_text = unbracketed_text.unwrap_or(text);
-    let address = match unbracketed_text.split_once('%') {
-        Some((address, zone)) => parse_digits(zone, 9).map(|_| address)?,
-        None => unbracketed_text,
-    };
-    address.parse().ok()
 }

@@ -15,7 +15,7 @@ pub use names::{operation_name, pattern_type_name, permission_name, resource_typ
 pub use crate::controller::settings::AuthorizerRules;
 use crate::controller::{Context, View};
 use crate::image::{Acl, Acls};
-use crate::types::{ApiError, ErrorCode, OneLine, Principal};
+use crate::types::{ApiError, ErrorCode, OneLine, Principal, java_ip_address, parse_ip_address};
 
 /// The name of the logger for authorization decisions, the same as in Kafka.
 pub const AUTHORIZER_LOGGER: &str = "kafka.authorizer.logger";
@@ -167,13 +167,12 @@ pub fn allows(
 
     let principal = requester.principal;
     let (resource_type, name) = resource.type_and_name();
-    let host = Host::new(address);
     let principal_text = principal.to_string();
     let resource_acls =
         acls.matching_for_principals(resource_type, name, Some([&principal_text, "User:*"]));
 
     let reason = decide(rules, resource_acls, principal, operation, |acl| {
-        host.is_matched_by(acl)
+        matches_host(acl, address)
     });
 
     // The macros build the text only if the level is enabled.
@@ -275,29 +274,17 @@ pub fn matches_principal(acl: &Acl, principal: &Principal) -> bool {
     })
 }
 
-/// The address of a client, together with its text in the format of an ACL's host.
-pub struct Host {
-    address: IpAddr,
-    text: String,
-}
-
-impl Host {
-    pub fn new(address: IpAddr) -> Self {
-        // An IPv6 socket shows IPv4 clients with mapped addresses.
-        let address = address.to_canonical();
-        Self {
-            address,
-            text: host_text(address),
+/// Whether the ACL applies to a client at `address`. Its host must be the wildcard, that address in
+/// any spelling, or a CIDR block with that address. A name is never looked up.
+pub fn matches_host(acl: &Acl, address: IpAddr) -> bool {
+    // An IPv6 socket shows IPv4 clients with mapped addresses.
+    let address = address.to_canonical();
+    match acl.host.as_str() {
+        WILDCARD => true,
+        block if block.contains('/') => {
+            CidrBlock::parse(block).is_ok_and(|block| block.contains(address))
         }
-    }
-
-    /// Whether the ACL's host is this address, the wildcard, or a CIDR block with this address.
-    pub fn is_matched_by(&self, acl: &Acl) -> bool {
-        let pattern = acl.host.as_str();
-        pattern == WILDCARD
-            || pattern == self.text
-            || (pattern.contains('/')
-                && CidrBlock::parse(pattern).is_ok_and(|block| block.contains(self.address)))
+        host => parse_ip_address(host) == Some(address),
     }
 }
 
@@ -307,22 +294,6 @@ pub fn matches_operation(acl: &Acl, operation: Operation) -> bool {
     acl.operation == OPERATION_ALL
         || acl.operation == operation.code()
         || (acl.permission_type == ALLOW && operation.is_implied_by(acl.operation))
-}
-
-/// Formats an address as it appears in the host of an ACL. Java writes all eight parts of an IPv6
-/// address, without `::`.
-fn host_text(address: IpAddr) -> String {
-    match address {
-        IpAddr::V4(v4) => v4.to_string(),
-        IpAddr::V6(v6) => {
-            let parts: Vec<_> = v6
-                .segments()
-                .iter()
-                .map(|part| format!("{part:x}"))
-                .collect();
-            parts.join(":")
-        }
-    }
 }
 
 /// The audit log line. Control characters in names are escaped, so that it is one line.
@@ -339,7 +310,7 @@ fn log_line(
         api_name: request,
         ..
     } = requester;
-    let host = host_text(address.to_canonical());
+    let host = java_ip_address(address);
     let operation = operation_name(operation.code());
     let kind = names::resource_type_log_name(resource_type);
     let rule = rule_text(reason);
@@ -508,11 +479,32 @@ mod tests {
     }
 
     #[test]
-    fn addresses_have_the_java_format() {
-        let text = |address: &str| host_text(address.parse().unwrap());
-        assert_eq!(text("::1"), "0:0:0:0:0:0:0:1");
-        assert_eq!(text("2001:db8::a:0"), "2001:db8:0:0:0:0:a:0");
-        assert_eq!(text("10.1.2.3"), "10.1.2.3");
+    fn host_matches_its_address_in_any_spelling_and_never_by_name() {
+        for (host, client, is_match) in [
+            ("2001:db8::1", "2001:db8::1", true),
+            ("2001:DB8:0:0:0:0:0:0001", "2001:db8::1", true),
+            ("::ffff:10.0.0.1", "10.0.0.1", true),
+            ("10.0.0.1", "::ffff:10.0.0.1", true),
+            ("10.0.0.0/8", "::ffff:10.0.0.1", true),
+            ("010.0.0.1", "10.0.0.1", true),
+            ("010.0.0.1", "8.0.0.1", false),
+            ("fe80::1%eth0", "fe80::1", true),
+            ("[::1]", "::1", false),
+            ("127.1", "127.0.0.1", false),
+            ("localhost", "127.0.0.1", false),
+        ] {
+            let acl = Acl {
+                resource_type: 2,
+                resource_name: "orders".into(),
+                pattern_type: 3,
+                principal: "User:*".into(),
+                host: host.into(),
+                operation: OPERATION_ALL,
+                permission_type: ALLOW,
+            };
+            let client = client.parse().unwrap();
+            assert_eq!(matches_host(&acl, client), is_match, "{host} {client}");
+        }
     }
 
     #[test]

@@ -21,7 +21,7 @@ use crate::raft::output::{Peer, PeerName};
 use crate::raft::protocol_state::ProtocolState;
 use crate::raft::role_name::RoleName;
 use crate::types::conflict::HistoryConflict;
-use crate::types::{Epoch, ErrorCode, Instant, NodeId, ReplicaKey, Timestamp};
+use crate::types::{Epoch, ErrorCode, HostPort, Instant, NodeId, ReplicaKey, Timestamp};
 
 /// The time between the end of a round and the next one, and between two equal probes.
 pub(super) const QUERY_ROUND_INTERVAL_MS: u64 = 200;
@@ -248,7 +248,9 @@ impl QueryRounds {
         };
 
         if let Some((open, target)) = self.stop_waiting_for(number, peer) {
-            open.results.silent.insert(peer, address(&target.peer));
+            open.results
+                .silent
+                .insert(peer, target.peer.address().to_string());
             open.results.unconfirmed.extend(unconfirmed_log);
         }
     }
@@ -278,7 +280,9 @@ impl QueryRounds {
         let mut open = self.open.take_if(is_finished)?;
 
         for QueryTarget { peer, .. } in &open.pending {
-            open.results.silent.insert(peer.name, address(peer));
+            open.results
+                .silent
+                .insert(peer.name, peer.address().to_string());
         }
         Some(open.results)
     }
@@ -359,11 +363,7 @@ fn add_voter_address(
 
 fn has_address(targets: &[QueryTarget], host: &str, port: u16) -> bool {
     let mut peers = targets.iter().map(|target| &target.peer);
-    peers.any(|peer| peer.host == host && peer.port == port)
-}
-
-fn address(peer: &Peer) -> String {
-    format!("{}:{}", peer.host, peer.port)
+    peers.any(|peer| peer.address() == HostPort::new(host, port))
 }
 
 /// Whether the log of the controller with this status is compatible with the operator's choice
