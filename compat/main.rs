@@ -14,6 +14,7 @@ mod differential;
 mod false_alarms;
 mod files;
 mod harness;
+mod ipv6;
 mod java_comparison;
 mod memory;
 mod monitoring;

@@ -1,14 +1,10 @@
 //! The machines of a scene. Each has the number of the node that runs there.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::os::fd::AsFd as _;
-use std::process::Command;
 use std::thread;
 
-use rustix::thread::move_into_link_name_space;
-
-use crate::harness::{Server, free_port, run};
+use crate::harness::namespace::{configure, enter, new_machine};
+use crate::harness::{Server, free_port};
 
 pub(super) const VOTERS: [i32; 3] = [1, 2, 3];
 /// The voter with the mistake.
@@ -26,28 +22,6 @@ pub(super) enum Hosts {
     Namespaces(BTreeMap<i32, Server>),
 }
 
-#[track_caller]
-fn shell(script: &str) {
-    let ended = run(Command::new("sh").args(["-ec", script]));
-    assert_eq!(ended.code, Some(0), "{script}: {}", ended.err);
-}
-
-fn new_machine(name: &str) -> Server {
-    let script = format!("hostname {name}; ip link set lo up; echo ready; exec sleep 3600");
-    let mut command = Command::new("unshare");
-    let mut holder = Server::start(name, command.args(["--net", "--uts", "sh", "-ec", &script]));
-    holder.until_says("ready");
-    holder
-}
-
-/// Moves this thread, and so the sockets and processes that it creates from now on.
-fn enter(holder: &Server) {
-    for kind in ["net", "uts"] {
-        let space = File::open(format!("/proc/{}/ns/{kind}", holder.pid())).expect("a process");
-        move_into_link_name_space(space.as_fd(), None).expect("the rights of `make scenes`");
-    }
-}
-
 impl Hosts {
     pub(super) fn loopback() -> Self {
         Self::Loopback(ALL.map(|host| (host, free_port())).into())
@@ -56,21 +30,21 @@ impl Hosts {
     /// The calling thread moves to the switch of the new network, which has no way out.
     pub(super) fn namespaces() -> Self {
         enter(&new_machine("localhost"));
-        shell(
+        configure(
             "ip link add switch up address 02:00:00:00:00:01 type bridge
              ip address add 192.0.2.254/24 dev switch",
         );
         let hosts = Self::Namespaces(BTreeMap::from(ALL.map(|host| {
             let holder = new_machine(&format!("host-{host}"));
             let pid = holder.pid();
-            shell(&format!(
+            configure(&format!(
                 "ip link add port{host} up master switch type veth peer name eth0 netns {pid}"
             ));
             (host, holder)
         })));
         for host in ALL {
             let script = format!("ip address add 192.0.2.{host}/24 dev eth0; ip link set eth0 up");
-            hosts.on(host, || shell(&script));
+            hosts.on(host, || configure(&script));
         }
         hosts
     }
@@ -110,6 +84,6 @@ impl Hosts {
     pub(super) fn set_link(&self, host: i32, is_up: bool) {
         assert!(matches!(self, Self::Namespaces(_)), "loopback has no links");
         let master = if is_up { "master switch" } else { "nomaster" };
-        shell(&format!("ip link set port{host} {master}"));
+        configure(&format!("ip link set port{host} {master}"));
     }
 }

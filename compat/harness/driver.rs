@@ -3,12 +3,14 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
+use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
 use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
 use super::java::{JAVA_OPTIONS, java, main_class, release};
+use super::namespace::current_network;
 use super::process::STEP_MAX;
 
 /// Helper JVMs that no test uses now.
@@ -18,6 +20,7 @@ static IDLE: Mutex<Vec<Jvm>> = Mutex::new(Vec::new());
 struct Jvm {
     release: &'static str,
     options: String,
+    network: Option<PathBuf>,
     child: Child,
     stdin: ChildStdin,
     /// The lock lets threads share a cluster.
@@ -67,6 +70,7 @@ impl Jvm {
         Self {
             release,
             options: options.to_owned(),
+            network: current_network(),
             child,
             stdin,
             stdout: Mutex::new(lines),
@@ -98,7 +102,8 @@ impl Driver {
     }
 
     fn find_jvm(&self) -> Jvm {
-        let fits = |jvm: &mut Jvm| jvm.release == self.release && jvm.options == self.options;
+        let wanted = (self.release, &self.options, &current_network());
+        let fits = |jvm: &mut Jvm| (jvm.release, &jvm.options, &jvm.network) == wanted;
         let idle = IDLE.lock().expect("no panic").extract_if(.., fits).next();
         idle.unwrap_or_else(|| Jvm::spawn(self.release, &self.options))
     }

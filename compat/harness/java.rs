@@ -52,7 +52,7 @@ pub(super) fn main_class<'a>(release: &str, main: &'a str) -> &'a str {
 }
 
 /// Downloads the jars of a release, compiles our helpers and writes the archive, once.
-fn prepare(release: &str) {
+pub(crate) fn prepare(release: &str) {
     static PREPARED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut prepared = PREPARED.lock().unwrap_or_else(PoisonError::into_inner);
     if prepared.insert(release.to_owned()) {

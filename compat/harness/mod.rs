@@ -12,6 +12,7 @@ mod kind;
 pub(crate) mod kubernetes;
 mod link;
 mod machine;
+pub(crate) mod namespace;
 mod network;
 pub(crate) mod normal;
 mod phrase;
@@ -44,8 +45,8 @@ pub(crate) use driver::{Driver, ToolOutput};
 pub(crate) use findings::{finding, findings, items, mentions};
 pub(crate) use guide::{Block, GuideShell, block};
 pub(crate) use java::{
-    JAVA_OPTIONS, OLDEST, SCRIPTS, example, exporter_jar, kraftd_path, listed_class_path, release,
-    run_java, script_of, shell, tool_script,
+    JAVA_OPTIONS, OLDEST, SCRIPTS, example, exporter_jar, kraftd_path, listed_class_path, prepare,
+    release, run_java, script_of, shell, tool_script,
 };
 pub(crate) use kind::{CLUSTER_ID, Kind, Release, SHUTDOWN_GRANTED, kraftd};
 pub(crate) use machine::Machine;

@@ -92,6 +92,8 @@ pub(crate) struct Security {
     pub(crate) protocol: Protocol,
     /// The users that are not super users.
     pub(crate) ordinary: Vec<&'static str>,
+    /// The host on which the nodes listen for each other.
+    pub(crate) listener_host: &'static str,
     /// None on listeners without TLS.
     ca: Option<Ca>,
     /// Only with OAUTHBEARER.
@@ -111,6 +113,7 @@ impl Security {
         });
         let security = Self {
             protocol,
+            listener_host: "localhost",
             ordinary: vec![GUEST],
             ca,
             issuer: (protocol == Protocol::OAuth).then(|| Arc::new(Issuer::new(dir, &USERS))),
@@ -150,6 +153,12 @@ impl Security {
         format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={keys},{tokens}")
     }
 
+    /// Replaces the PEM store of a user by one for another host than `localhost`.
+    #[track_caller]
+    pub(crate) fn issue_for(&self, user: &str, host: &str) {
+        self.ca.as_ref().expect("TLS").issue_for(user, host);
+    }
+
     /// Arguments of `format` that create the users of SCRAM.
     pub(crate) fn format_arguments(&self) -> Vec<String> {
         if !self.protocol.has_scram() {
@@ -165,7 +174,7 @@ impl Security {
 
     /// The listeners of a controller, and the lines that secure them.
     pub(crate) fn controller_lines(&self, id: i32, port: u16, harness_port: u16) -> Vec<String> {
-        let listeners = format!("CONTROLLER://localhost:{port}");
+        let listeners = format!("CONTROLLER://{}:{port}", self.listener_host);
         let harness = "listener.name.harness.";
         let module = format!("{MODULES}.plain.PlainLoginModule required");
         let secret = password(HARNESS);
@@ -193,7 +202,7 @@ impl Security {
     pub(crate) fn broker_lines(&self, port: u16) -> Vec<String> {
         let mut lines = vec![
             "controller.listener.names=CONTROLLER".to_owned(),
-            format!("listeners=CLIENTS://localhost:{port}"),
+            format!("listeners=CLIENTS://{}:{port}", self.listener_host),
             "inter.broker.listener.name=CLIENTS".to_owned(),
         ];
         lines.extend(self.common_lines());

@@ -17,14 +17,16 @@ pub(crate) fn free_port() -> u16 {
     loop {
         match reserved.find(|port| is_unused(*port)) {
             Some(port) => return port,
-            None => *reserved = reserve_block(),
+            None => *reserved = reserve_block(reserved.end),
         }
     }
 }
 
 /// The lock of a block is a UDP socket on its first port, which stays open until this program ends.
-fn reserve_block() -> Range<u16> {
-    let mut blocks = PORTS.step_by(BLOCK_PORTS.into());
+/// A thread in a new network namespace sees no lock, so the search begins at `previous_end`.
+fn reserve_block(previous_end: u16) -> Range<u16> {
+    let later_ports = previous_end.max(PORTS.start)..PORTS.end;
+    let mut blocks = later_ports.chain(PORTS).step_by(BLOCK_PORTS.into());
     let lock = |first| UdpSocket::bind((Ipv4Addr::LOCALHOST, first));
     let first = blocks.find(|first| lock(*first).map(std::mem::forget).is_ok());
     let first = first.unwrap_or_else(|| panic!("no free port in {PORTS:?}"));

@@ -52,9 +52,9 @@ lacks.namespaces = This target needs Linux with user namespaces, and unshare (ut
 has.bridges = unshare --map-root-user --net ip link add switch type bridge
 lacks.bridges = This target needs network namespaces with bridges, and ip (iproute2).
 
-# Prometheus for the alerts, and what the features gssapi and fuzz need to compile.
-PACKAGES := prometheus libkrb5-dev libclang-dev g++ patch
-has.packages = { type prometheus promtool krb5-config c++ patch && /sbin/ldconfig -p | grep libclang; } \
+# Prometheus for the alerts, ip for IPv6, and what the features gssapi and fuzz need to compile.
+PACKAGES := prometheus iproute2 libkrb5-dev libclang-dev g++ patch
+has.packages = { type prometheus promtool ip krb5-config c++ patch && /sbin/ldconfig -p | grep libclang; } \
   || { [[ $$EUID == 0 ]] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qqy --no-install-recommends $(PACKAGES); }
 lacks.packages = This target needs these Debian packages, which it installs only as root: $(PACKAGES).
 

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use crate::commands::{Outcome, command, empty_dir, executables, output, variable, words_of};
 use crate::stage::reject_empty_selection;
-use crate::suites::{MOUNTING_SUITE, ONLY_START, SUITES, Suite, suite_named};
+use crate::suites::{MOUNTING_SUITE, NETWORK_SUITE, ONLY_START, SUITES, Suite, suite_named};
 
 /// The tests of this group run with the settings of their suite.
 const SUITE_GROUP: &str = "suite";
@@ -184,6 +184,11 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
         .into_iter()
         .partition(|test| test.contains("whole_return"));
 
+    // Other programs cannot see which ports a program has reserved in a network of its own.
+    let (network_tests, shared_tests): (Vec<&str>, Vec<&str>) = shared_tests
+        .into_iter()
+        .partition(|test| suite_of(test) == NETWORK_SUITE);
+
     let mut batches = Vec::new();
     let mut needs = BTreeSet::new();
     if !shared_tests.is_empty() {
@@ -197,6 +202,10 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
     }
     if !solitary_tests.is_empty() {
         batches.push(shared_batch(program, &solitary_tests, false));
+    }
+    if !network_tests.is_empty() {
+        needs.extend(["namespaces", "bridges"]);
+        batches.push(shared_batch(program, &network_tests, true));
     }
     for suite in &SUITES {
         let mut tests = own_tests.clone();
@@ -243,8 +252,8 @@ fn test_command(program: &str, tests: &[&str], in_namespace: Option<&str>) -> Co
     batch
 }
 
-fn shared_batch(program: &str, tests: &[&str], mounts: bool) -> Command {
-    let mut batch = test_command(program, tests, mounts.then_some(ONLY_START));
+fn shared_batch(program: &str, tests: &[&str], is_root: bool) -> Command {
+    let mut batch = test_command(program, tests, is_root.then_some(ONLY_START));
 
     let chosen_threads = variable("COMPAT_THREADS");
     let threads = if chosen_threads.is_empty() {

@@ -29,6 +29,8 @@ const PLAIN: Suite = Suite {
 
 /// The suite whose tests mount small file systems, in every group.
 pub(crate) const MOUNTING_SUITE: &str = "monitoring";
+/// The suite whose tests make networks of their own, in every group.
+pub(crate) const NETWORK_SUITE: &str = "ipv6";
 pub(crate) const ONLY_START: &str = r#"exec "$@""#;
 
 pub(crate) const SUITES: [Suite; 9] = [
