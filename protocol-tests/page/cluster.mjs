@@ -127,7 +127,7 @@ class Node {
 }
 
 /** Starts voters that run until the end of the test. */
-export async function startQuorum(test, voters, partitions) {
+export async function startQuorum(test, voters, partitions, anonymous = 'all') {
   const dir = mkdtempSync(`${tmpdir()}/kraftd-page-`);
   const nodes = [];
   test.after(async () => {
@@ -154,11 +154,11 @@ export async function startQuorum(test, voters, partitions) {
       super.users=User:ANONYMOUS
       kraftd.http.cluster.name=shop-production
       kraftd.audit.records=true
-      kraftd.http.anonymous=all
+      kraftd.http.anonymous=${anonymous}
       kraftd.http.listener=${node.url}`);
     const cluster = ['-t', 'MkU3OEVBNTcwNTJENDM2Qg', '--initial-controllers', initial.join()];
     execFileSync(KRAFTD, ['format', '-c', node.file, ...cluster]);
-    execFileSync(`${BUILD}/examples/generate`, [node.dir, partitions]);
+    if (partitions) execFileSync(`${BUILD}/examples/generate`, [node.dir, partitions]);
   }
   for (const node of nodes) node.start();
   for (const node of nodes) await until(async () => (await node.get('readyz')).ready);

@@ -2,6 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, get } from 'node:http';
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
@@ -22,7 +25,8 @@ async function open(t, url) {
     args: ['--disable-gpu', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*'],
   });
   t.after(() => browser.close());
-  const page = await browser.newPage({ viewport: DESKTOP, reducedMotion: 'reduce' });
+  const context = await browser.newContext({ viewport: DESKTOP, reducedMotion: 'reduce' });
+  const page = await context.newPage();
   const errors = [];
   page.setDefaultTimeout(120_000);
   page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
@@ -450,6 +454,81 @@ test('a refresh and a question', async (t) => {
     await page.fill('#access [name=super-users]', 'User:bob');
     await ask('User:bob', 'Write', 'User:bob is a super user');
     await inspect(page, 'assumptions');
+  });
+});
+
+/** Serves `handle` on another port of the nodes' host until the end of the test. */
+async function serve(t, handle) {
+  const server = createServer({ maxHeaderSize: 2 ** 20 }, handle).listen(0, '127.0.0.1');
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return `http://127.0.0.1:${server.address().port}/`;
+}
+
+test('the token', async (t) => {
+  const [node] = await startQuorum(t, 1, 0, 'metrics');
+  const token = readFileSync(`${node.dir}/kraftd-http-token`, 'utf8').trim();
+  const { page, errors, sees } = await open(t, 'about:blank');
+  const context = page.context();
+  const received = [];
+  const other = await serve(t, ({ headers }, response) => {
+    received.push(headers);
+    response.setHeader('content-type', 'text/html; charset=utf-8').end();
+  });
+
+  /** Opens the link, follows one of the page, reloads, and waits for an event. */
+  const use = async (url, user) => {
+    await page.goto(`${url}?token=${token}`);
+    await page.click('header nav >> text=ACLs');
+    await sees('body:not(.loading) header [aria-current]', 'ACLs');
+    await page.reload();
+    await node.addReadAcl(`User:${user}`, 'orders.', true);
+    await sees('#view td', user);
+    assert.ok(!page.url().includes(token));
+  };
+
+  await t.test('opens the page with one click, and deletes the cookie of 0.9.0', async () => {
+    await context.addCookies([{ name: `kraftd-${token.slice(0, 6)}`, value: token, url: node.url }]);
+    await use(node.url, 'ann');
+    assert.deepEqual((await context.cookies()).map(({ name }) => name), ['kraftd-session']);
+    assert.deepEqual(errors, []);
+  });
+
+  await t.test('works behind a proxy with a prefix', async () => {
+    const proxy = await serve(t, ({ url, headers }, response) => {
+      get(node.url + url.replace('/kafka/', ''), { headers }, (reply) => {
+        reply.pipe(response.writeHead(reply.statusCode, reply.headers));
+      }).on('error', () => response.destroy());
+    });
+    await use(`${proxy}kafka/`, 'bob');
+    assert.ok(page.url().startsWith(`${proxy}kafka/session/`));
+  });
+
+  await t.test('reaches no other port, also as a password', async () => {
+    await page.goto(node.url.replace('//', `//any:${token}@`));
+    await sees('#verdict');
+    await use(node.url, 'eve');
+    await page.evaluate((url) => location.assign(url), other);
+    await page.waitForURL(other);
+    const paths = ['/', '/api/v1/status', '/page/events', '/session', '/session/', '/session/a/',
+      '/kafka/', '/kafka/session/'];
+    await page.evaluate((all) => Promise.all(all.map((path) => fetch(path))), paths);
+
+    assert.ok(received.length > paths.length);
+    const id = (await context.cookies())[0].path.split('/').at(-1);
+    for (const headers of received) {
+      assert.doesNotMatch(JSON.stringify(headers), RegExp(`${token}|${id}|kraftd`));
+      const [reply] = await once(get(`${node.url}api/v1/status`, { headers }), 'response');
+      assert.equal(reply.resume().statusCode, 401);
+    }
+  });
+
+  await t.test('is not disturbed by the cookies of that port', async () => {
+    await page.evaluate(() => {
+      const large = Array.from({ length: 140 }, (_, at) => `a${at}=${'a'.repeat(4_000)}`);
+      for (const cookie of ['b=é', 'c', 'kraftd-session=d', ...large]) document.cookie = cookie;
+    });
+    await use(node.url, 'joe');
   });
 });
 

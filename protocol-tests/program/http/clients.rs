@@ -48,17 +48,22 @@ fn only_anonymous_metrics_outside_loopback_admit_any_host() {
 
 #[test]
 fn head_of_a_request_has_the_documented_limits() {
-    let (_kraftd, client) = start("");
-    let status = |headers: &str| client.with(headers).open("GET", "/livez").0[9..12].to_owned();
-    let rest = "GET /livez HTTP/1.0\r\nA: \r\n\r\n".len();
-    for (bytes, expected) in [(32 * 1024, "200"), (32 * 1024 + 1, "431")] {
-        assert_eq!(
-            status(&format!("A: {}", "a".repeat(bytes - rest))),
-            expected
-        );
-    }
-    for (count, expected) in [(100, "200"), (101, "431")] {
-        assert_eq!(status(&vec!["A: a"; count].join("\r\n")), expected);
+    for (host, bytes_max) in [(HOST, 768 * 1024), ("", 32 * 1024)] {
+        let (client, _) = Client::new("");
+        let (_, port) = client.address.rsplit_once(':').unwrap();
+        let _kraftd = Kraftd::start(&[&format!("kraftd.http.listener=http://{host}:{port}")]);
+
+        let status = |headers: &str| client.with(headers).open("GET", "/livez").0[9..12].to_owned();
+        let rest = "GET /livez HTTP/1.0\r\nA: \r\n\r\n".len();
+        for (bytes, expected) in [(bytes_max, "200"), (bytes_max + 1, "431")] {
+            assert_eq!(
+                status(&format!("A: {}", "a".repeat(bytes - rest))),
+                expected
+            );
+        }
+        for (count, expected) in [(100, "200"), (101, "431")] {
+            assert_eq!(status(&vec!["A: a"; count].join("\r\n")), expected);
+        }
     }
 }
 

@@ -13,6 +13,7 @@ mod page_answers;
 mod permission;
 mod recent_changes;
 mod recurring;
+mod session;
 mod source;
 mod status;
 mod token;

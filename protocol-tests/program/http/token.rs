@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 
+use super::session::Browser;
 use super::*;
 use crate::harness::terminal::open_terminal;
 
@@ -128,7 +129,7 @@ fn observer_with_credentials_requires_its_token() {
 }
 
 #[test]
-fn terminal_gets_a_link_whose_token_moves_into_a_cookie() {
+fn terminal_gets_a_link_that_opens_a_session() {
     let node = Node::lived("dynamic-stopped");
     let (client, _) = Client::new("");
     let dir = tempfile::tempdir().unwrap();
@@ -150,24 +151,13 @@ fn terminal_gets_a_link_whose_token_moves_into_a_cookie() {
 
     client.await_text("/metrics", "kraftd_info");
     let wrong = client.get(&format!("{link}x"));
-    let redirect = client.get(&format!("{link}&view=topics"));
-    let header = |name: &str| {
-        redirect
-            .head
-            .lines()
-            .find_map(|line| line.strip_prefix(name))
-    };
-    let cookie = header("set-cookie: ").and_then(|value| value.split(';').next());
-    let browser = client.with(&format!("Cookie: a=b; {}", cookie.unwrap_or_default()));
-    let page = browser.get("/?view=topics");
+    let mut browser = Browser::default();
+    let page = browser.open(&client, &format!("{link}&view=topics"));
     observer.kill().unwrap();
     observer.wait().unwrap();
 
     wrong.assert(401, "");
-    assert_eq!(
-        (redirect.status, header("location: ")),
-        (303, Some("?view=topics"))
-    );
+    assert_eq!(browser.query, "view=topics");
     assert!(page.status == 200 && !page.body.contains(token), "{page:?}");
     assert!(!dir.path().join("data").join(FILE).exists());
 }

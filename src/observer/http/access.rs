@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
+use hyper::http::request::Parts;
 use hyper::{HeaderMap, StatusCode};
 use kraftd_core::controller::security::authorize::{
     self, ALLOW, Audit, AuthorizerRules, OPERATION_ALL, Operation, Requester, Resource,
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use super::guesses::Guesses;
 use super::response::Error;
+use super::session::Session;
 use super::settings::{LISTENER, Level, Settings};
 use super::token::{Token, parse_basic};
 use super::workers::Workers;
@@ -105,10 +107,11 @@ impl Access {
         }
     }
 
-    /// The routes that a request with these headers may read without a password.
-    pub(super) fn level_without_password(&self, headers: &HeaderMap) -> Level {
+    /// The routes that a request may read without a password.
+    pub(super) fn level_without_password(&self, request: &Parts) -> Level {
         match &self.token {
-            Some(token) if token.is_in(headers) => Level::All,
+            Some(token) if token.is_in(&request.headers) => Level::All,
+            Some(token) if Session::of(token).is_in(request) => Level::All,
             _ => self.settings.anonymous,
         }
     }
@@ -131,12 +134,12 @@ impl Access {
     pub(super) async fn check(
         &self,
         level: Level,
-        headers: &HeaderMap,
+        request: &Parts,
         client: &Client,
         published: Arc<PublishedState>,
         rules: Option<&AuthorizerRules>,
     ) -> Result<(), Error> {
-        if level <= self.level_without_password(headers) {
+        if level <= self.level_without_password(request) {
             return Ok(());
         }
         if !self.settings.address.is_private() {
@@ -154,6 +157,7 @@ impl Access {
         }
 
         // If a certificate lacks the permissions, status 401 makes a browser ask for a password.
+        let headers = &request.headers;
         let (name, denial) = match client.certified.get() {
             Some(name) if !headers.contains_key(AUTHORIZATION) => {
                 (name.clone(), StatusCode::UNAUTHORIZED)
@@ -356,14 +360,15 @@ mod tests {
             ("localhost:1", Some("health"), Level::All, "ann:pw", 503),
         ] {
             let header = format!("Basic {}", BASE64_STANDARD.encode(login));
-            let headers = HeaderMap::from_iter([(AUTHORIZATION, header.parse().unwrap())]);
+            let request = hyper::Request::get("/").header(AUTHORIZATION, header);
+            let (request, ()) = request.body(()).unwrap().into_parts();
             let access = access(listener, anonymous).unwrap();
             let published = PublishedState {
                 is_current: status != 503,
                 ..PublishedState::empty()
             };
             let checked = access
-                .check(level, &headers, &client, published.into(), None)
+                .check(level, &request, &client, published.into(), None)
                 .await;
             assert_eq!(
                 checked.map_or_else(|it| it.status.as_u16(), |()| 200),

@@ -25,6 +25,9 @@ use super::settings::{Level, Settings};
 
 /// The maximum size of a request line with its headers.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
+/// That size on loopback, where all local web servers share their cookies. A browser keeps up to
+/// 180 cookies of 4 KiB for a host.
+const LOOPBACK_HEAD_BYTES_MAX: usize = 768 * 1024;
 /// The time limit for a TLS handshake, and for the next request.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(20);
 /// After this time a connection accepts no more requests.
@@ -99,11 +102,16 @@ async fn serve(tcp: TcpStream, client: &Client, service: &Service) -> anyhow::Re
     let respond = service_fn(|request: hyper::Request<_>| async move {
         Ok::<_, Infallible>(service.respond(&request.into_parts().0, client).await)
     });
+    let head_bytes_max = if service.access.settings.address.is_loopback {
+        LOOPBACK_HEAD_BYTES_MAX
+    } else {
+        HEAD_BYTES_MAX
+    };
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIME_MAX)
-        .max_header_size(HEAD_BYTES_MAX)
-        .max_buf_size(HEAD_BYTES_MAX)
+        .max_header_size(head_bytes_max)
+        .max_buf_size(head_bytes_max)
         .serve_connection(TokioIo::new(stream), respond);
 
     let mut connection = pin!(connection);

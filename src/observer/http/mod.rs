@@ -24,6 +24,7 @@ mod query;
 mod reader;
 mod response;
 mod routes;
+mod session;
 mod settings;
 mod substitute;
 mod token;

@@ -108,6 +108,7 @@ fn with_headers(content_type: &'static str, body: Body) -> Response {
         (header::CACHE_CONTROL, "no-store"),
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // The address of the page can have the secret path of a session.
         (header::REFERRER_POLICY, "no-referrer"),
     ] {
         response = with_header(response, name, value);
@@ -123,13 +124,11 @@ pub(super) fn json(status: StatusCode, value: &Value) -> Response {
     with_status(whole(JSON, format!("{value}\n")), status)
 }
 
-/// Sets a cookie, and sends the browser on to `target`. Both must be ASCII.
-pub(super) fn redirect(target: &str, cookie: &str) -> Response {
+/// Sends the browser on to `target`, which must be ASCII.
+pub(super) fn redirect(target: &str) -> Response {
     let mut response = with_status(whole("text/plain", ""), StatusCode::SEE_OTHER);
-    for (name, text) in [(header::LOCATION, target), (header::SET_COOKIE, cookie)] {
-        let value = HeaderValue::from_str(text).expect("a URL and a token are encoded in ASCII");
-        response.headers_mut().insert(name, value);
-    }
+    let target = HeaderValue::from_str(target).expect("a URL is encoded in ASCII");
+    response.headers_mut().insert(header::LOCATION, target);
     response
 }
 

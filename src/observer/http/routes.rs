@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
+use hyper::header::SET_COOKIE;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use kraftd_core::controller::security::authorize::AuthorizerRules;
@@ -23,6 +24,7 @@ use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
+use super::session::{self, Session};
 use super::settings::{LISTENER, Level};
 use super::token::TOKEN_PARAMETER;
 use super::workers::Workers;
@@ -81,25 +83,40 @@ impl Service {
     }
 
     pub(super) async fn respond(&self, request: &Parts, client: &Client) -> Response {
-        let exporter_route = self.exporter_route(request);
-        let path = exporter_route.unwrap_or_else(|| request.uri.path());
+        let path = self.session_route(request);
+        let path = path.or_else(|| self.exporter_route(request));
+        let path = path.unwrap_or_else(|| request.uri.path());
+
         let headers = &request.headers;
         let is_stream = matches!(path, "/api/v1/changes" | "/page/events");
-        match self.admit(path, request, client).await {
+        let mut response = match self.admit(path, request, client).await {
             Ok(response) => response,
             Err(error) if is_stream && events::must_retry(&error, headers) => events::retry(&error),
             Err(error) if path == "/" => page::failure(&error),
             Err(error) => error.response(),
+        };
+
+        if let Some(token) = &self.access.token
+            && let Some(expiry) = session::expire_token_cookie(token, headers)
+        {
+            response.headers_mut().append(SET_COOKIE, expiry);
         }
+        response
+    }
+
+    /// The route of a request below the path of a session. Only a node with a token has such paths.
+    fn session_route<'a>(&self, request: &'a Parts) -> Option<&'a str> {
+        self.access.token.as_ref()?;
+        session::split(request.uri.path()).map(|(_, route)| route)
     }
 
     /// The route of kraftd that serves this request, if this node has taken over a metrics
     /// exporter's port and the request is for one of its paths.
     fn exporter_route(&self, request: &Parts) -> Option<&'static str> {
-        if !self.access.settings.is_of_exporter {
+        if !self.access.settings.is_of_exporter || self.session_route(request).is_some() {
             return None;
         }
-        let level = self.access.level_without_password(&request.headers);
+        let level = self.access.level_without_password(request);
         exporter_paths::route(request, level)
     }
 
@@ -107,7 +124,7 @@ impl Service {
     /// none learns addresses and errors.
     fn why_starting(&self, request: &Parts) -> String {
         let obstacle = self.obstacle.load();
-        let level = self.access.level_without_password(&request.headers);
+        let level = self.access.level_without_password(request);
         match obstacle.as_deref() {
             None => format!("This node is starting: {LOADING}."),
             Some(why) if level == Level::All => format!("This node is starting. {why}."),
@@ -163,7 +180,7 @@ impl Service {
         let published = authenticator.live.published();
         let rules = self.rules(authenticator);
         self.access
-            .check(level, &request.headers, client, published, rules.as_ref())
+            .check(level, request, client, published, rules.as_ref())
             .await?;
         client.is_admitted.store(true, Relaxed);
 
@@ -176,18 +193,17 @@ impl Service {
         self.route(path, request, Arc::clone(reader)).await
     }
 
-    /// Moves the token of a link into a cookie, so that it is in no later URL. Returns `None` for
-    /// any other request.
+    /// Exchanges the token of a link for a session, so that it is in no later URL. Returns `None`
+    /// for any other request.
     fn redeem_link(&self, request: &Parts) -> Option<Result<Response, Error>> {
         let token = self.access.token.as_ref()?;
         let known = [&page::PARAMETERS[..], &[TOKEN_PARAMETER]].concat();
         let query = Query::parse(request.uri.query(), &known).ok()?;
-        if !token.matches(query.get(TOKEN_PARAMETER)?) {
+        if !token.matches(query.get(TOKEN_PARAMETER)?.as_bytes()) {
             return Some(Err(self.access.unauthorized()));
         }
 
-        let target = query.with(TOKEN_PARAMETER, "").link();
-        Some(Ok(response::redirect(&target, &token.cookie())))
+        Some(Ok(Session::of(token).enter(request.uri.path(), &query)))
     }
 
     fn rules(&self, reader: &Reader) -> Option<AuthorizerRules> {

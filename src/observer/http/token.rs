@@ -9,8 +9,10 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use hyper::HeaderMap;
-use hyper::header::{AUTHORIZATION, COOKIE, HeaderValue};
+use hyper::header::{AUTHORIZATION, HeaderValue};
+use sha2::Sha256;
 use subtle::ConstantTimeEq as _;
 
 /// The file with the token, in the metadata log directory of a controller or in the directory of an
@@ -20,8 +22,6 @@ pub const TOKEN_FILE: &str = "kraftd-http-token";
 pub(super) const TOKEN_PARAMETER: &str = "token";
 
 const RANDOM_BYTES: usize = 24;
-/// How many characters of the token tell its cookie from those of other nodes.
-const COOKIE_NAME_CHARS: usize = 6;
 const GROUP_AND_OTHERS: u32 = 0o077;
 
 /// A secret that grants access to all routes.
@@ -81,12 +81,12 @@ impl Token {
         format!("{url}/?{TOKEN_PARAMETER}={}", self.0)
     }
 
-    pub(super) fn matches(&self, text: &str) -> bool {
-        self.0.as_bytes().ct_eq(text.as_bytes()).into()
+    pub(super) fn matches(&self, text: &[u8]) -> bool {
+        self.0.as_bytes().ct_eq(text).into()
     }
 
-    /// Whether a request has the token: as a bearer token, as the password that a browser has asked
-    /// for, or in the cookie that the link has set.
+    /// Whether a request has the token: as a bearer token, or as the password that a browser has
+    /// asked for. Unlike a cookie, a browser sends that password only to the port that has asked.
     pub(super) fn is_in(&self, headers: &HeaderMap) -> bool {
         let authorization = headers.get(AUTHORIZATION);
         let bearer = authorization.and_then(|header| {
@@ -96,22 +96,15 @@ impl Token {
         let basic = authorization.and_then(parse_basic);
         let password = basic.as_ref().map(|(_, password)| password.as_str());
 
-        let cookies = headers
-            .get_all(COOKIE)
-            .iter()
-            .filter_map(|header| header.to_str().ok())
-            .flat_map(|header| header.split(';'))
-            .filter_map(|cookie| Some(cookie.split_once('=')?.1));
-
-        let mut offered = bearer.into_iter().chain(password).chain(cookies);
-        offered.any(|text| self.matches(text))
+        let mut offered = bearer.into_iter().chain(password);
+        offered.any(|text| self.matches(text.as_bytes()))
     }
 
-    /// The value of `Set-Cookie`. A browser shares cookies between the ports of a host, so each
-    /// token has its own name.
-    pub(super) fn cookie(&self) -> String {
-        let name = &self.0[..COOKIE_NAME_CHARS];
-        format!("kraftd-{name}={}; HttpOnly; SameSite=Lax", self.0)
+    /// A secret for `purpose` that reveals neither the token nor its secrets for other purposes.
+    pub(super) fn derive(&self, purpose: &str) -> String {
+        let mac = Hmac::<Sha256>::new_from_slice(self.0.as_bytes()).expect("HMAC takes any key");
+        let digest = mac.chain_update(purpose).finalize().into_bytes();
+        BASE64_URL_SAFE_NO_PAD.encode(&digest[..RANDOM_BYTES])
     }
 }
 
