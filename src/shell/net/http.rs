@@ -19,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 pub use super::http_error::{HttpError, TransportError};
+use super::location;
 use crate::auth::oauth::{HttpUrl, Proxies, Proxy, Trust};
 use crate::config::Scope;
 use crate::net::{Stream, Tls, TlsConfigError};
@@ -307,41 +308,6 @@ fn redirect(url: &HttpUrl, response: &Response<Bytes>) -> Option<HttpUrl> {
         return None;
     }
     let place = response.headers().get(header::LOCATION)?.to_str().ok()?;
-    let next = HttpUrl::parse(&absolute(url, place)).ok()?;
+    let next = HttpUrl::parse(&location::resolve(url, place)).ok()?;
     (next.is_tls == url.is_tls).then_some(next)
-}
-
-/// Resolves the `Location` of a redirect against the URL that has responded.
-fn absolute(url: &HttpUrl, place: &str) -> String {
-    let scheme = if url.is_tls { "https" } else { "http" };
-    let start = format!("{scheme}://{}", url.authority());
-    if place.starts_with("//") {
-        format!("{scheme}:{place}")
-    } else if place.contains("://") {
-        place.to_owned()
-    } else if place.starts_with('/') {
-        start + place
-    } else {
-        let path = url.target.split('?').next().unwrap_or_default();
-        let folder = path.rfind('/').map_or("/", |end| &path[..=end]);
-        start + folder + place
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn relative_location_resolved_against_request_url() {
-        let url = HttpUrl::parse("http://host:81/a/b?c=/d").unwrap();
-        for (place, expected) in [
-            ("http://other/x", "http://other/x"),
-            ("//other/x", "http://other/x"),
-            ("/x?y", "http://host:81/x?y"),
-            ("x", "http://host:81/a/x"),
-        ] {
-            assert_eq!(absolute(&url, place), expected);
-        }
-    }
 }

@@ -7,6 +7,7 @@ mod connect_error;
 pub mod http;
 mod http_error;
 pub mod kubernetes;
+mod location;
 pub mod oauth;
 mod stream;
 mod tls;

@@ -246,7 +246,7 @@ async fn redirects_followed_like_java() {
 #[tokio::test]
 async fn redirect_on_same_server_keeps_credentials() {
     let server = Mock::start(|count| match count {
-        0 => answer(307, "Location: b\r\n", ""),
+        0 => answer(307, "Location: b?from=http://a\r\n", ""),
         1 => answer(307, "Location: https://127.0.0.1/c\r\n", ""),
         _ => answer(200, "", ""),
     });
@@ -257,7 +257,7 @@ async fn redirect_on_same_server_keeps_credentials() {
     assert_eq!(answer.status, 307);
     let requests = server.requests();
     assert_eq!(requests.len(), 2);
-    assert_eq!(requests[1].line, "POST /b");
+    assert_eq!(requests[1].line, "POST /b?from=http://a");
     assert_eq!(requests[1].header("authorization"), Some("Basic x"));
 }
 
