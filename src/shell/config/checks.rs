@@ -70,6 +70,7 @@ impl<'a> Review<'a> {
         review.facts.create_topic = review.read_create_topic_rules();
         review.facts.alter_config = review.read_alter_config_rules();
         review.exposure();
+        review.overridden();
 
         // The HTTP listener has configs of TLS with its own prefix.
         review.facts.http = listeners::http(values);

@@ -1,15 +1,22 @@
 //! Checks of numbers, sockets and directories.
 
+use std::path::Path;
+
 use kraftd_core::keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
 
-use super::finding::Severity::{self, Error, Unsupported, Warning};
+use super::finding::Severity::{self, Error, Note, Unsupported, Warning};
 use super::listeners::{ListError, csv_map};
 use super::model::Role;
+use super::overridden::{RETENTION, ROLL, ROLL_JITTER};
 use super::review::Review;
 use super::voters::is_host;
 
 const PER_IP: &str = "max.connections.per.ip";
 const OVERRIDES: &str = "max.connections.per.ip.overrides";
+const METADATA_DIR: &str = "metadata.log.dir";
+
+/// The directories that a reboot or a periodic cleanup empties.
+const TEMPORARY_ROOTS: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
 
 impl Review<'_> {
     pub(super) fn limits(&mut self) {
@@ -19,6 +26,7 @@ impl Review<'_> {
         self.sockets();
         self.connections_per_ip();
         self.directories();
+        self.temporary_directory();
         self.topic_defaults();
         self.broker_limits();
     }
@@ -91,7 +99,6 @@ impl Review<'_> {
 
     fn directories(&mut self) {
         const BYTES_MAX: usize = 4095;
-        const METADATA_DIR: &str = "metadata.log.dir";
 
         let values = self.values;
         if let Some(dir) = values.text(METADATA_DIR)
@@ -135,22 +142,39 @@ impl Review<'_> {
         }
     }
 
+    /// Reports a metadata log that the config puts where the system may delete it. This is only a
+    /// note, because Kafka's example configs do so too.
+    fn temporary_directory(&mut self) {
+        let values = self.values;
+        let first_of = |key| Some((key, values.list(key)?.first()?.as_str()));
+        let own = values.text(METADATA_DIR).map(|dir| (METADATA_DIR, dir));
+        let chosen = own.or_else(|| first_of("log.dirs"));
+        let Some((key, dir)) = chosen.or_else(|| first_of("log.dir")) else {
+            return;
+        };
+
+        // The default directory has a warning of its own.
+        let is_temporary = |root: &&str| Path::new(dir).starts_with(root);
+        if values.is_set(key)
+            && let Some(root) = TEMPORARY_ROOTS.into_iter().find(is_temporary)
+        {
+            let rule = format!("puts the metadata log below {root}, which the system may clear");
+            let fix = "use a persistent directory, unless this is a test";
+            self.find(Note, key, &rule, fix);
+        }
+    }
+
     /// Checks the defaults for topics. Java checks them after the conversion of hours and minutes.
     fn topic_defaults(&mut self) {
         let values = self.values;
-        if values.milliseconds(&["log.roll.ms", "log.roll.hours"]) < 1 {
+        if values.milliseconds(&ROLL) < 1 {
             self.error("log.roll.ms", "must be at least 1", "correct it");
         }
-        if values.milliseconds(&["log.roll.jitter.ms", "log.roll.jitter.hours"]) < 0 {
+        if values.milliseconds(&ROLL_JITTER) < 0 {
             self.error("log.roll.jitter.ms", "must not be negative", "correct it");
         }
 
-        let retention = [
-            "log.retention.ms",
-            "log.retention.minutes",
-            "log.retention.hours",
-        ];
-        if values.milliseconds(&retention) == 0 {
+        if values.milliseconds(&RETENTION) == 0 {
             let rule = "must not be 0, and neither must log.retention.minutes or \
                 log.retention.hours; -1 means no limit";
             self.error("log.retention.ms", rule, "correct the one that is set");

@@ -32,6 +32,7 @@ mod model;
 pub mod moved;
 mod names;
 mod origin;
+mod overridden;
 pub mod own_host;
 mod pairs;
 mod policies;

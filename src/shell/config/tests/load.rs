@@ -188,6 +188,30 @@ fn default_log_directory_is_said_to_have_the_metadata_only_if_it_has() {
 }
 
 #[test]
+fn metadata_log_in_a_temporary_directory_has_a_note() {
+    for (overrides, expected) in [
+        ("log.dirs=/tmp/kafka-logs", &["log.dirs"][..]),
+        ("log.dir=/var/tmp/a", &["log.dir"]),
+        (
+            "log.dirs=/a metadata.log.dir=/dev/shm",
+            &["metadata.log.dir"],
+        ),
+        ("log.dirs=/var/tmp/a metadata.log.dir=/a", &[]),
+        ("log.dirs=/tmpfiles", &[]),
+        ("", &[]),
+    ] {
+        let case = Case {
+            overrides: overrides.split(' ').map(str::to_owned).collect(),
+            without: vec!["log.dirs".to_owned()],
+            ..Case::default()
+        };
+        let notes = case.load(&cases().0, Purpose::Start).unwrap().notes;
+        let keys = Vec::from_iter(notes.iter().map(|note| &*note.key));
+        assert_eq!(keys, expected, "{overrides}");
+    }
+}
+
+#[test]
 fn secrets_are_never_shown() {
     for line in [
         "delegation.token.secret.key=hush",

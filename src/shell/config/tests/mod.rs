@@ -151,7 +151,10 @@ fn voters(voters: &BTreeMap<kraftd_core::types::NodeId, HostPort>) -> String {
 }
 
 pub(super) fn load_lines(lines: &[&str]) -> Result<Loaded, Vec<Finding>> {
+    // A temporary log directory would have a note.
     let (base, _) = cases();
+    let base = Vec::from_iter(base.iter().map(|line| line.replace("<dir>", "")));
+
     let case = Case {
         lines: lines.iter().map(|line| (*line).to_owned()).collect(),
         ..Case::default()
