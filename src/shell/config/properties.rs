@@ -19,6 +19,8 @@ use java_properties::{LineContent, PropertiesIter};
 /// The largest file that is read: the path may be a device.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
 
+const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// Why a file cannot be read. The message leaves the path to the caller.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
@@ -29,7 +31,7 @@ pub enum ReadError {
     },
     #[error("it is larger than {FILE_BYTES_MAX} bytes")]
     TooLarge,
-    #[error("the file is in UTF-16, which Kafka cannot read either: save it as UTF-8")]
+    #[error("the file is in UTF-16 or binary, which Kafka cannot read either: save it as UTF-8")]
     Utf16,
 }
 
@@ -62,18 +64,27 @@ impl fmt::Display for Malformed {
 /// The mark does not select the encoding: Kafka reads `server.properties` as Latin-1 in any case,
 /// and a password must have the same value here.
 pub(super) fn read_content(path: &Path) -> Result<Vec<u8>, ReadError> {
-    let mut bytes = read(path)?;
-    match Encoding::for_bom(&bytes) {
-        None => Ok(bytes),
-        Some((encoding, mark_length)) if encoding == UTF_8 => Ok(bytes.split_off(mark_length)),
-        Some(_) => Err(ReadError::Utf16),
+    let bytes = read(path)?;
+    reject_utf16(&bytes)?;
+    Ok(bytes.strip_prefix(UTF8_MARK).unwrap_or(&bytes).to_vec())
+}
+
+/// Fails for a text in UTF-16, also if it has no byte order mark or was appended to another text.
+pub(super) fn reject_utf16(bytes: &[u8]) -> Result<(), ReadError> {
+    let has_mark = Encoding::for_bom(bytes).is_some_and(|(encoding, _)| encoding != UTF_8);
+
+    // UTF-16 puts a NUL between any two ASCII characters, and no real text has one there.
+    let has_wide_ascii = bytes.windows(3).any(|part| matches!(part, [0, 1..=127, 0]));
+    if has_mark || has_wide_ascii {
+        return Err(ReadError::Utf16);
     }
+    Ok(())
 }
 
 /// The text of a file in UTF-8. As in Java, invalid bytes become U+FFFD.
 ///
 /// # Errors
-/// The file cannot be read, has more than 1 MiB, or has the byte order mark of UTF-16.
+/// The file cannot be read, has more than 1 MiB, or is in UTF-16.
 pub fn read_text(path: &Path) -> Result<String, ReadError> {
     Ok(String::from_utf8_lossy(&read_content(path)?).into_owned())
 }
@@ -337,11 +348,17 @@ mod tests {
     }
 
     #[test]
-    fn utf16_with_its_mark_is_refused_by_name() {
+    fn utf16_is_refused_by_name() {
         for order in [u16::to_le_bytes, u16::to_be_bytes] {
-            let bytes: Vec<u8> = "\u{feff}a=1".encode_utf16().flat_map(order).collect();
-            let error = read_content(file_with(&bytes).path()).unwrap_err();
-            assert!(error.to_string().contains("UTF-16"), "{error}");
+            for (start, text) in [("", "\u{feff}a=1"), ("", "a=1"), ("b=2\n", "a=1")] {
+                let wide = text.encode_utf16().flat_map(order);
+                let bytes = Vec::from_iter(start.bytes().chain(wide));
+                let error = read_content(file_with(&bytes).path()).unwrap_err();
+                assert!(error.to_string().contains("UTF-16"), "{error}");
+            }
         }
+
+        // Kafka starts with a file that a crash has padded with zeros.
+        assert!(read_content(file_with(b"a=1\n\0\0\0\0").path()).is_ok());
     }
 }

@@ -3,6 +3,8 @@
 use kraftd_core::types::quote;
 use regex::{Captures, Regex};
 
+use crate::config::java_pattern::{Pattern, Replacement, SyntaxError};
+
 /// The rules in order, and the node's own realm.
 #[derive(Debug)]
 pub(super) struct Rules {
@@ -23,23 +25,24 @@ struct Format {
     components: usize,
     format: Vec<Part>,
     /// The pattern that the whole result of the format must match.
-    condition: Option<Regex>,
+    condition: Option<Pattern>,
     substitution: Option<Substitution>,
     case: Option<fn(&str) -> String>,
 }
 
 #[derive(Debug)]
 struct Substitution {
-    from: Regex,
-    to: Vec<Part>,
-    is_global: bool,
+    from: Pattern,
+    to: Replacement,
+    /// How many matches are replaced: one, or all with `g`.
+    limit: usize,
 }
 
-/// A piece of a format or replacement.
+/// A piece of a format.
 #[derive(Debug)]
 enum Part {
     Text(String),
-    Group(usize),
+    Component(usize),
 }
 
 /// A rule that Kafka rejects. The message follows the name of the config.
@@ -51,15 +54,15 @@ pub(super) struct InvalidRule {
 }
 
 /// Why a rule is invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 enum RuleProblem {
     #[error("it does not have the syntax of Kafka's rules")]
     Syntax,
-    #[error("its regular expression is not supported")]
-    UnsupportedRegex,
+    #[error("its regular expression is not supported: {0}")]
+    UnsupportedRegex(#[from] SyntaxError),
     #[error("it has a number that is too large")]
     NumberTooLarge,
-    #[error("it has a '$' without the number of a principal component")]
+    #[error("it has a '$' without the number of a principal component or of a group")]
     InvalidReference,
 }
 
@@ -117,25 +120,21 @@ impl Rule {
         let components = components
             .parse()
             .map_err(|_| RuleProblem::NumberTooLarge)?;
-        let condition = group(3).map(|text| Regex::new(&format!("^(?:{text})$")));
+        let condition = group(3).map(Pattern::new).transpose()?;
         let substitution = match (group(4), group(5)) {
             (Some(from), Some(to)) => {
-                let from = Regex::new(from).map_err(|_| RuleProblem::UnsupportedRegex)?;
-                Some(Substitution {
-                    to: parts(to, from.captures_len() - 1, true)?,
-                    from,
-                    is_global: group(6).is_some(),
-                })
+                let from = Pattern::new(from)?;
+                let to = Replacement::parse(to, &from.part).ok_or(RuleProblem::InvalidReference)?;
+                let limit = if group(6).is_some() { usize::MAX } else { 1 };
+                Some(Substitution { from, to, limit })
             }
             _ => None,
         };
 
         Ok(Self::Format(Format {
             components,
-            format: parts(format, components, false)?,
-            condition: condition
-                .transpose()
-                .map_err(|_| RuleProblem::UnsupportedRegex)?,
+            format: parse_format(format, components)?,
+            condition,
             substitution,
             case: match group(7) {
                 Some("L") => Some(str::to_lowercase),
@@ -154,89 +153,38 @@ impl Format {
             return None;
         }
 
-        let mut name = String::new();
-        write(&mut name, &self.format, |group| parts.get(group).copied());
+        let texts = self.format.iter().map(|part| match part {
+            Part::Text(text) => text.as_str(),
+            Part::Component(number) => parts[*number],
+        });
+        let mut name = String::from_iter(texts);
         if let Some(condition) = &self.condition
-            && !condition.is_match(&name)
+            && !condition.whole.is_match(&name)
         {
             return None;
         }
 
-        if let Some(substitution) = &self.substitution {
-            name = substitution.apply(&name);
+        if let Some(Substitution { from, to, limit }) = &self.substitution {
+            name = from.replace(&name, *limit, to);
         }
         Some(self.case.map_or_else(|| name.clone(), |case| case(&name)))
     }
 }
 
-impl Substitution {
-    /// Substitutes the first match in `text`, or all if the rule is global. As in Java, an empty
-    /// match may directly follow another match.
-    fn apply(&self, text: &str) -> String {
-        let mut out = String::new();
-        let mut copied = 0;
-        let mut from = 0;
-        while from <= text.len()
-            && let Some(captures) = self.from.captures_at(text, from)
-        {
-            let whole = captures.get_match();
-            out.push_str(&text[copied..whole.start()]);
-            write(&mut out, &self.to, |group| {
-                captures.get(group).map(|capture| capture.as_str())
-            });
+/// Splits each `$1` from the text around it. `$0` is the realm.
+fn parse_format(format: &str, components: usize) -> Result<Vec<Part>, RuleProblem> {
+    let mut pieces = format.split('$');
+    let mut parts = Vec::from_iter(pieces.next().map(|text| Part::Text(text.to_owned())));
 
-            copied = whole.end();
-            let next = text[copied..].chars().next().map_or(1, char::len_utf8);
-            from = copied + if whole.is_empty() { next } else { 0 };
-            if !self.is_global {
-                break;
-            }
-        }
-
-        out.push_str(&text[copied..]);
-        out
+    for piece in pieces {
+        let text = piece.trim_start_matches(|letter: char| letter.is_ascii_digit());
+        let digits = &piece[..piece.len() - text.len()];
+        let number = digits.parse().ok().filter(|number| *number <= components);
+        parts.push(Part::Component(
+            number.ok_or(RuleProblem::InvalidReference)?,
+        ));
+        parts.push(Part::Text(text.to_owned()));
     }
-}
-
-fn write<'a>(out: &mut String, parts: &[Part], group: impl Fn(usize) -> Option<&'a str>) {
-    for part in parts {
-        out.push_str(match part {
-            Part::Text(text) => text,
-            Part::Group(number) => group(*number).unwrap_or_default(),
-        });
-    }
-}
-
-/// Splits `$1` from the text around it. In a replacement, `\` escapes the next letter, and a number
-/// ends before the digit that would exceed the number of groups.
-fn parts(text: &str, groups: usize, is_replacement: bool) -> Result<Vec<Part>, RuleProblem> {
-    let mut parts = Vec::new();
-    let mut plain = String::new();
-    let mut letters = text.chars().peekable();
-    while let Some(letter) = letters.next() {
-        match letter {
-            '\\' if is_replacement => plain.extend(letters.next()),
-            '$' => {
-                let mut number = None;
-                while let Some(digit) = letters.peek().and_then(|letter| letter.to_digit(10)) {
-                    let longer = number.unwrap_or(0_usize).saturating_mul(10) + digit as usize;
-                    if longer > groups && is_replacement && number.is_some() {
-                        break;
-                    }
-                    number = Some(longer);
-                    letters.next();
-                }
-
-                let number = number.filter(|number| *number <= groups);
-                let number = number.ok_or(RuleProblem::InvalidReference)?;
-                parts.push(Part::Text(std::mem::take(&mut plain)));
-                parts.push(Part::Group(number));
-            }
-            _ => plain.push(letter),
-        }
-    }
-
-    parts.push(Part::Text(plain));
     Ok(parts)
 }
 
@@ -320,6 +268,20 @@ mod tests {
             let found = parse(rules).unwrap();
             let found = NAMES.map(|name| found.apply(name).unwrap_or_default());
             assert_eq!(found, expected, "{rules:?}");
+        }
+    }
+
+    #[test]
+    fn patterns_have_the_syntax_of_java() {
+        for (rule, principal, expected) in [
+            (r"RULE:[1:$1](\Qa.b\E)", "a.b@X", Some("a.b")),
+            (r"RULE:[1:$1]([\w-.]+)", "a-b@X", Some("a-b")),
+            (r"RULE:[1:$1](\w+)", "é@X", None),
+            (r"RULE:[1:$1]s/\p{Digit}//g", "a1b2@X", Some("ab")),
+            (r"RULE:[1:$1]s/(?<n>a)b/${n}/", "ab@X", Some("a")),
+        ] {
+            let found = parse(&[rule]).unwrap().apply(principal);
+            assert_eq!(found.as_deref(), expected, "{rule}");
         }
     }
 

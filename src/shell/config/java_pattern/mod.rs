@@ -52,6 +52,34 @@ impl Pattern {
             part: compile(&translated)?,
         })
     }
+
+    /// Replaces the first `limit` matches in `text`. As in Java, an empty match may directly follow
+    /// another match.
+    pub(crate) fn replace(&self, text: &str, limit: usize, replacement: &Replacement) -> String {
+        let mut out = String::new();
+        let mut copied = 0;
+        let mut from = 0;
+        let mut replaced = 0;
+        while replaced < limit
+            && from <= text.len()
+            && let Some(captures) = self.part.captures_at(text, from)
+        {
+            let found = captures.get_match();
+            out.push_str(&text[copied..found.start()]);
+            out.push_str(&replacement.expand(&captures));
+            replaced += 1;
+
+            copied = found.end();
+            from = match text[copied..].chars().next() {
+                _ if !found.is_empty() => copied,
+                Some(letter) => copied + letter.len_utf8(),
+                None => copied + 1,
+            };
+        }
+
+        out.push_str(&text[copied..]);
+        out
+    }
 }
 
 /// The pattern in the syntax of `regex`, with the same groups.

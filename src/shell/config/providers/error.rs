@@ -4,9 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use kraftd_core::keys::pattern::PatternError;
 use kraftd_core::types::quote;
 
+use crate::config::java_pattern::SyntaxError;
 use crate::config::properties::{FILE_BYTES_MAX, Malformed, ReadError};
 
 /// Why a provider of `config.providers` cannot be created.
@@ -18,8 +18,8 @@ pub(super) enum SetupError {
          plugins"
     )]
     UnknownClass,
-    #[error("{0}")]
-    InvalidAllowlist(PatternError),
+    #[error("is not a regular expression that kraftd supports: {0}")]
+    InvalidAllowlist(SyntaxError),
     #[error("{} is not absolute", quote(.path))]
     RelativeAllowedPath { path: String },
     #[error("{}: {cause}", quote(.path))]

@@ -11,7 +11,6 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::sync::LazyLock;
 
-use kraftd_core::keys::pattern;
 use kraftd_core::types::quote;
 use regex::Regex;
 
@@ -19,6 +18,7 @@ use self::error::{ResolveError, SetupError};
 use self::kubernetes::{Kind, Kubernetes};
 use super::finding::Severity::{self, Error, Unsupported, Warning};
 use super::finding::{Finding, FindingKind, shown_value};
+use super::java_pattern::Pattern;
 use super::pairs::Pairs;
 use super::properties::{self, FILE_BYTES_MAX};
 use super::unused;
@@ -50,7 +50,7 @@ impl Environment<'_> {
 enum Provider<'a> {
     Environment {
         variables: &'a dyn Fn(&str) -> Option<String>,
-        allowed: Option<Regex>,
+        allowed: Option<Pattern>,
     },
     /// `FileConfigProvider` or `DirectoryConfigProvider`.
     Files {
@@ -181,7 +181,7 @@ fn provider<'a>(
     }
     match class.strip_prefix(CLASSES) {
         Some("EnvVarConfigProvider") => {
-            let allowed = param("allowlist.pattern").map(pattern::whole).transpose();
+            let allowed = param("allowlist.pattern").map(Pattern::new).transpose();
             Ok(Provider::Environment {
                 variables: environment.variable,
                 allowed: allowed.map_err(SetupError::InvalidAllowlist)?,
@@ -253,7 +253,9 @@ impl Provider<'_> {
                     let path = path.to_owned();
                     return Err(ResolveError::UnexpectedPath { path });
                 }
-                let allowed = allowed.as_ref().is_none_or(|pattern| pattern.is_match(key));
+                let allowed = allowed
+                    .as_ref()
+                    .is_none_or(|pattern| pattern.whole.is_match(key));
                 Ok(allowed.then(|| variables(key)).flatten())
             }
             Self::Files { allowed, read } => match permitted(path, allowed.as_deref()) {
@@ -312,10 +314,13 @@ fn from_directory(path: &Path, key: &str) -> Result<Option<String>, ResolveError
         return Ok(None);
     }
 
-    let bytes = properties::read(&file).map_err(|cause| ResolveError::UnreadableFile {
+    let unreadable = |cause| ResolveError::UnreadableFile {
         path: file.clone(),
         cause,
-    })?;
+    };
+    let bytes = properties::read(&file).map_err(unreadable)?;
+    properties::reject_utf16(&bytes).map_err(unreadable)?;
+
     // The error of the conversion contains the bytes, which may be a secret.
     let text = String::from_utf8(bytes).map_err(|_| ResolveError::NotUtf8 { path: file })?;
     Ok(Some(text))
@@ -334,5 +339,16 @@ mod tests {
         fs::write(&file, b"a=\xff").unwrap();
         let error = from_file(file.path(), "a").unwrap_err().to_string();
         assert!(error.ends_with(": byte 2 is not UTF-8"), "{error}");
+    }
+
+    #[test]
+    fn both_providers_of_files_name_utf16() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("a");
+        fs::write(&file, "a\0=\0b\0").unwrap();
+        for result in [from_file(&file, "a"), from_directory(dir.path(), "a")] {
+            let error = result.unwrap_err().to_string();
+            assert!(error.contains("UTF-16"), "{error}");
+        }
     }
 }

@@ -83,6 +83,27 @@ fn variables_outside_the_allowed_pattern_have_no_value() {
 }
 
 #[test]
+fn allowed_pattern_has_the_syntax_of_java() {
+    for (pattern, text, is_refused) in [
+        (r"\QHOST\E", "h.example", false),
+        (r"\p{Upper}+", "h.example", false),
+        (r"[\w-.]+", "h.example", false),
+        (r"\<HOST\>", "${env:HOST}", false),
+        // For Java, these are the letters of ":upper:".
+        ("[[:upper:]]+", "${env:HOST}", true),
+    ] {
+        let (pairs, findings) = resolved(&[
+            ("config.providers", "env"),
+            ("config.providers.env.class", ENV),
+            ("config.providers.env.param.allowlist.pattern", pattern),
+            ("a", "${env:HOST}"),
+        ]);
+        let found = (&*pairs["a"].text, findings.iter().any(Finding::refuses));
+        assert_eq!(found, (text, is_refused), "{pattern}");
+    }
+}
+
+#[test]
 fn path_for_an_environment_variable_is_refused() {
     let (_, findings) = resolved(&[
         ("config.providers", "env"),

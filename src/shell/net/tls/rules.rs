@@ -111,7 +111,7 @@ impl Rule {
             return Some(subject.to_owned());
         };
         pattern.whole.is_match(subject).then(|| {
-            let name = replace_all(&pattern.part, subject, replacement);
+            let name = pattern.replace(subject, usize::MAX, replacement);
             match case {
                 Case::Keep => name,
                 Case::Lower => name.to_lowercase(),
@@ -119,27 +119,4 @@ impl Rule {
             }
         })
     }
-}
-
-/// Java's `replaceAll`: an empty match may directly follow another match.
-fn replace_all(pattern: &Regex, subject: &str, replacement: &Replacement) -> String {
-    let mut out = String::new();
-    let mut copied = 0;
-    let mut from = 0;
-    while from <= subject.len()
-        && let Some(captures) = pattern.captures_at(subject, from)
-    {
-        let whole = captures.get_match();
-        out.push_str(&subject[copied..whole.start()]);
-        out.push_str(&replacement.expand(&captures));
-        copied = whole.end();
-        from = match subject[copied..].chars().next() {
-            _ if !whole.is_empty() => copied,
-            Some(letter) => copied + letter.len_utf8(),
-            None => copied + 1,
-        };
-    }
-
-    out.push_str(&subject[copied..]);
-    out
 }
