@@ -14,6 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import stop_together
 import yaml
 from compose import compose
 from containers import Containers, names, start_network, wait_observed
@@ -51,12 +52,16 @@ def boot():
           {ROOT}/compat/operations/boot.sh""")
     init = until("systemd", lambda: sh(f"pgrep -P {outer.pid} -x systemd", None).strip())
     enter = f"nsenter -t {init} -m -p -i -u env -i PATH=/usr/sbin:/usr/bin bash -ec"
-    return lambda script, code=0: sh(f"{enter} {shlex.quote(script)}", code).strip()
+
+    def inside(script, code=0):
+        return sh(f"{enter} {shlex.quote(script)}", code).strip()
+
+    until("boot", lambda: inside("systemctl is-active basic.target", None) == "active")
+    return inside
 
 
 def package():
     inside = boot()
-    until("boot", lambda: inside("systemctl is-active basic.target", None) == "active")
     for block in blocks("guide/install.md").values():
         inside(block)
     inside("""test /usr/lib/kraftd/bin/java -ef /usr/bin/kraftd
@@ -82,6 +87,11 @@ def package():
     inside("systemctl is-active kraftd", 3)
     inside("dpkg -i kraftd_*.deb; systemctl start kraftd; until kraftd health; do sleep 1; done")
     inside("kraftd state --bootstrap-controller localhost:9093 topics/byName/kept")
+
+
+def kafka_units():
+    stop_together.install_kafka()
+    stop_together.stop_all(boot())
 
 
 def full_disk():
@@ -189,4 +199,4 @@ if __name__ == "__main__":
         os.environ["KRAFTD_IN_NAMESPACE"] = "1"
         os.execvp("unshare", ["unshare", "--net", "--mount", *sys.orig_argv])
     start_network()
-    run(DIST / "kraftd", package, full_disk, compose, pods)
+    run(DIST / "kraftd", package, kafka_units, full_disk, compose, pods)

@@ -57,20 +57,23 @@ fn sigterm_lets_all_brokers_stop() {
 }
 
 #[test]
-fn wait_ends_although_a_broker_keeps_running() {
+fn wait_for_a_running_broker_ends_at_its_limit_and_not_at_a_repeated_sigterm() {
     let (kraftd, epochs) = controller_with_brokers();
     begin_to_stop_everything(&kraftd, epochs);
+    kraftd.server.signal(Signal::TERM);
 
     let log = kraftd.server.finish();
     assert!(log.contains(GIVES_UP), "{log}");
 }
 
 #[test]
-fn second_signal_ends_the_wait() {
+fn sigint_ends_the_wait() {
     let (kraftd, epochs) = controller_with_brokers();
     begin_to_stop_everything(&kraftd, epochs);
+    kraftd.server.signal(Signal::TERM);
+    kraftd.server.signal(Signal::INT);
 
-    let log = kraftd.server.stop_with_log();
+    let log = kraftd.server.finish();
     assert!(!log.contains(GIVES_UP), "{log}");
 }
 

@@ -106,7 +106,7 @@ pub(super) async fn stop(
         .unwrap_or_else(|_| abandon())
 }
 
-/// Like [`stop`], but lets the node first serve brokers that stop too, until a further signal.
+/// Like [`stop`], but lets the node first serve brokers that stop too, until SIGINT or SIGHUP.
 pub(super) async fn terminate(
     core: &CoreSender,
     mut ended: oneshot::Receiver<End>,
@@ -115,7 +115,7 @@ pub(super) async fn terminate(
     core.send(Event::Terminate);
     tokio::select! {
         end = timeout(STOP_TIMEOUT, &mut ended) => end.unwrap_or_else(|_| abandon()),
-        _ = signals.received() => stop(core, ended).await,
+        () = signals.received_urgent() => stop(core, ended).await,
     }
 }
 

@@ -73,6 +73,12 @@ impl StopSignals {
             _ = hangup => StopRequest::AtOnce,
         }
     }
+
+    /// Returns after a signal that shortens a stop. A repeated SIGTERM does not: systemd sends its
+    /// own as soon as `ExecStop=kafka-server-stop.sh` has sent one.
+    pub(super) async fn received_urgent(&mut self) {
+        while self.received().await != StopRequest::AtOnce {}
+    }
 }
 
 /// Lets a signal to stop end the process with exit code 1, after `clean_up`. Once a node has run,

@@ -36,7 +36,7 @@ impl Termination {
         if !running_brokers.is_empty() {
             tracing::info!(
                 "Staying in the quorum for 1 s. If a broker stops meanwhile, staying until all \
-                 brokers have stopped, for 7.5 s at most. A second signal ends this wait"
+                 brokers have stopped, for 7.5 s at most. SIGINT ends this wait"
             );
         }
         Self {
