@@ -10,23 +10,31 @@ x-controller: &controller
   KAFKA_PROCESS_ROLES: controller
   KAFKA_LISTENERS: CONTROLLER://:9093
 
+# Docker kills after 10 s or less, but a clean stop can take 30 s on a slow disk.
+x-service: &service
+  stop_grace_period: 45s
+
 services:
   kraftd-1:
+    <<: *service
     image: kraftd:0.9.0
     hostname: kraftd-1
     environment: {<<: *controller, KAFKA_NODE_ID: 1}
     volumes: ["kraftd-1:/var/lib/kafka/data"]
   kraftd-2:
+    <<: *service
     image: kraftd:0.9.0
     hostname: kraftd-2
     environment: {<<: *controller, KAFKA_NODE_ID: 2}
     volumes: ["kraftd-2:/var/lib/kafka/data"]
   kraftd-3:
+    <<: *service
     image: kraftd:0.9.0
     hostname: kraftd-3
     environment: {<<: *controller, KAFKA_NODE_ID: 3}
     volumes: ["kraftd-3:/var/lib/kafka/data"]
   broker:
+    <<: *service
     image: apache/kafka:4.4.0
     environment:
       <<: *cluster
@@ -39,6 +47,7 @@ services:
     ports: ["127.0.0.1:9092:9092"]
     volumes: ["broker:/var/lib/kafka/data"]
   observer:
+    <<: *service
     image: kraftd:0.9.0
     command:
       - observe
