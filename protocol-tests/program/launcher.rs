@@ -104,6 +104,65 @@ fn other_command_lines_reach_the_real_jvm_unchanged() {
     }
 }
 
+/// Prints what a process inherits. It reads its own state with builtins, because a shell changes
+/// its signal mask while it waits for a child.
+#[cfg(target_os = "linux")]
+const INHERITANCE: &str = r#"
+    while read -r line; do
+        case $line in Umask*|SigBlk*|SigIgn*|THP_enabled*) echo "$line";; esac
+    done </proc/$$/status
+    while read -r line; do echo "$line"; done </proc/$$/limits
+    cd /proc/$$/fd && echo *
+    /usr/bin/tr '\0' '\n' </proc/$$/environ"#;
+
+#[cfg(target_os = "linux")]
+#[test]
+fn jvm_inherits_the_same_as_from_a_direct_start() {
+    use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
+
+    // Only this test's copy of the test program may change its huge pages.
+    const IS_COPY: &str = "IS_PARENT_WITHOUT_HUGE_PAGES";
+    if std::env::var_os(IS_COPY).is_some() {
+        disable_transparent_huge_pages(true).unwrap();
+    } else if !transparent_huge_pages_are_disabled().unwrap() {
+        let mut copy = command(std::env::current_exe().unwrap());
+        let test = std::thread::current().name().unwrap().to_owned();
+        let ended = run(copy.args(["--exact", &test]).env(IS_COPY, ""));
+        assert!(ended.assert(0, "").out.contains(" 1 passed"), "{ended:?}");
+    }
+
+    // A shell in the home of a JVM, to which a broker's command line names a script.
+    let machine = Machine::new();
+    let install = "cp /bin/sh real/bin/java && mkdir real/lib && touch real/lib/jvm.cfg";
+    run(command("sh")
+        .current_dir(&machine.dir)
+        .args(["-c", install]))
+    .assert(0, "");
+    fs::write(machine.dir.path().join("kafka.Kafka"), INHERITANCE).unwrap();
+
+    let unusual = "umask 027; ulimit -Sn 200; ulimit -Sc 0; exec 7</dev/null; \
+                   set -- /usr/bin/env --ignore-signal=HUP,INT,QUIT --block-signal=TERM,USR1";
+    for setup in [":", unusual] {
+        let [direct, handed_over] = ["real", "own"].map(|home| {
+            let script = format!(
+                "{setup}; exec \"$@\" {home}/bin/java kafka.Kafka server \
+                 --override process.roles=broker"
+            );
+            let java = machine.java(&["own", "real"], "");
+            let variables = java.get_envs().map(|(name, value)| (name, value.unwrap()));
+
+            let mut parent = command("/bin/sh");
+            parent.current_dir(&machine.dir).env_clear().envs(variables);
+            run(parent.args(["-c", &script])).assert(0, "").out.clone()
+        });
+
+        for part in ["THP_enabled", "SigIgn", "open files", "\n0 1 ", "JAVA_HOME"] {
+            assert!(direct.contains(part), "{part}: {direct}");
+        }
+        assert_eq!(handed_over, direct, "{setup}");
+    }
+}
+
 #[test]
 fn kraftd_never_takes_itself_for_the_real_jvm() {
     let machine = Machine::new();
@@ -142,6 +201,8 @@ fn controller_runs_in_this_process_with_the_port_of_the_exporter() {
     // What kafka-server-stop.sh looks for.
     let line = fs::read_to_string(format!("/proc/{}/cmdline", node.pid())).unwrap();
     assert!(line.contains("/java\0") && line.contains("\0kafka.Kafka\0"));
+    let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
     until_ready(&http);
     node.signal(Signal::QUIT);
     for path in ["/metrics", "/metrics/", "/"] {

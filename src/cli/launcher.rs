@@ -17,11 +17,12 @@ use kraftd_shell::config::{self, exporter, jaas, log4j};
 use super::report;
 use super::start::{self, Platform};
 use super::usage::StartArgs;
+use crate::runtime::huge_pages::InheritedHugePages;
 
 /// The variable that names the real JVM if `PATH` has none, or has another one.
 const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
-/// The variable that counts how often a process and its ancestors were handed over to the real JVM.
-/// JVMs start others, but only a loop reaches the limit.
+/// The variable that counts how often a process and its ancestors were handed over to a wrapper of
+/// the JVM. JVMs start others, but only a loop reaches the limit.
 const DEPTH: &str = "KRAFTD_JAVA_DEPTH";
 const DEPTH_MAX: u32 = 8;
 /// The exit code of a shell for a command that it does not find.
@@ -56,17 +57,17 @@ struct Server {
 }
 
 /// Runs the arguments of `java`.
-pub(super) fn run(line: &[String]) -> anyhow::Result<ExitCode> {
+pub(super) fn run(line: &[String], huge_pages: InheritedHugePages) -> anyhow::Result<ExitCode> {
     let words = match jvm::split(line).1 {
         [class, words @ ..] if class == "kafka.Kafka" && !words.is_empty() => words,
-        _ => return Ok(hand_over()),
+        _ => return Ok(hand_over(huge_pages)),
     };
     if let Err(reason) = check_role(words) {
         report::note(&format!(
             "starting the JVM instead of kraftd for {}: {reason:#}",
             quote(&words[0])
         ));
-        return Ok(hand_over());
+        return Ok(hand_over(huge_pages));
     }
 
     let mut platform = Platform {
@@ -139,8 +140,18 @@ fn greeting(options: &Options) -> String {
     )
 }
 
-/// Replaces this process by the real JVM.
-fn hand_over() -> ExitCode {
+/// Replaces this process by the real JVM, which inherits what a direct start would give it.
+///
+/// Rust's runtime makes two changes before `main` that cannot be undone, because it keeps no trace
+/// of the former state. It opens `/dev/null` for a closed standard stream. And SIGPIPE gets its
+/// default action even if it was ignored, which is harmless: a JVM installs its own handler.
+fn hand_over(huge_pages: InheritedHugePages) -> ExitCode {
+    if let Err(error) = huge_pages.restore() {
+        report::note(&format!(
+            "the JVM starts without transparent huge pages: {error}"
+        ));
+    }
+
     let error = match real_java() {
         Ok(mut java) => {
             let error = java.args(env::args_os().skip(1)).exec();
@@ -152,8 +163,8 @@ fn hand_over() -> ExitCode {
     ExitCode::from(NOT_FOUND)
 }
 
-/// The command for the real JVM, in an environment that does not lead wrapper scripts or other
-/// copies of kraftd back to this program.
+/// The command for the real JVM. A wrapper script or another copy of kraftd gets an environment
+/// that does not lead it back to this program.
 fn real_java() -> anyhow::Result<Command> {
     let identity = |file: Metadata| (file.dev(), file.ino());
     let own = env::current_exe().and_then(fs::metadata).map(identity);
@@ -184,6 +195,11 @@ fn real_java() -> anyhow::Result<Command> {
         })?,
     };
 
+    let mut java = Command::new(folder.join("java"));
+    if is_in_java_home(&folder.join("java")) {
+        return Ok(java);
+    }
+
     let depth = env::var(DEPTH)
         .ok()
         .and_then(|text| text.parse().ok())
@@ -193,7 +209,6 @@ fn real_java() -> anyhow::Result<Command> {
         bail!("{folder}/java leads back to kraftd: set {REAL_HOME} to the home of a JVM");
     }
 
-    let mut java = Command::new(folder.join("java"));
     java.env(DEPTH, (depth + 1).to_string());
     if !removed.is_empty() {
         java.env("PATH", env::join_paths(path)?);
@@ -202,6 +217,16 @@ fn real_java() -> anyhow::Result<Command> {
         java.env_remove("JAVA_HOME");
     }
     Ok(java)
+}
+
+/// Whether `java` is, or links to, the launcher of a JDK or JRE, which finds its JVM through
+/// `lib/jvm.cfg` and never looks for another `java`.
+fn is_in_java_home(java: &Path) -> bool {
+    let Ok(java) = java.canonicalize() else {
+        return false;
+    };
+    let home = java.ancestors().nth(2);
+    home.is_some_and(|home| home.join("lib/jvm.cfg").exists())
 }
 
 #[cfg(test)]

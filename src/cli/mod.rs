@@ -72,6 +72,7 @@ use self::check_config::check_config;
 use self::report::StorageToolError;
 use self::start::Platform;
 use self::usage::{StartArgs, key_and_value, usage};
+use crate::runtime::huge_pages::{self, InheritedHugePages};
 
 /// A KRaft controller for Apache Kafka clusters.
 #[derive(Debug, Parser)]
@@ -211,13 +212,15 @@ fn command() -> clap::Command {
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
+    let huge_pages = huge_pages::disable();
     kubernetes::use_client(kraftd_shell::net::kubernetes::get);
-    report::exit(run())
+    report::exit(run(huge_pages))
 }
 
-fn run() -> anyhow::Result<ExitCode> {
+fn run(huge_pages: InheritedHugePages) -> anyhow::Result<ExitCode> {
+    // The launcher comes first, because a JVM would inherit each change of this process.
     if let Some(line) = jvm::command_line() {
-        return launcher::run(&line);
+        return launcher::run(&line, huge_pages);
     }
 
     // A command holds each segment of a log directory open, and a connection to each broker.

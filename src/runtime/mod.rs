@@ -14,6 +14,7 @@ mod core_client;
 mod credential_review;
 mod credentials;
 mod feed;
+pub(crate) mod huge_pages;
 mod inbox;
 mod leaderless;
 mod listed_addresses;
