@@ -5,6 +5,7 @@ use super::row::{Key, Rule, key, unset};
 
 const DLQ_MANAGER: &str = "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager";
 const PERSISTER: &str = "org.apache.kafka.server.share.persister.DefaultStatePersister";
+const REFINER: &str = "org.apache.kafka.coordinator.group.streams.NoOpAssignmentRefiner";
 const REMOTE_LOG_METADATA: &str = concat!(
     "org.apache.kafka.server.log.remote.metadata.storage.",
     "TopicBasedRemoteLogMetadataManager",
@@ -58,6 +59,7 @@ pub(super) const KEYS: &[Key] = &[
     key("group.share.assignors", List, "simple").not_empty(),
     key("group.share.delivery.count.limit", Int, "5").range(2, 10),
     key("group.share.dlq.manager.class.name", String, DLQ_MANAGER).internal(),
+    key("group.share.dlq.manager.fetcher.num.threads", Int, "2").min(1).internal().after_4_4_0(),
     key("group.share.heartbeat.interval.ms", Int, "5000").min(1),
     key("group.share.initialize.retry.interval.ms", Int, "30000").min(1).internal(),
     key("group.share.max.assignment.interval.ms", Int, "15000").min(0),
@@ -80,6 +82,7 @@ pub(super) const KEYS: &[Key] = &[
     key("group.share.session.timeout.ms", Int, "45000").min(1),
     key("group.streams.acceptable.recovery.lag", Long, "10000").min(0).internal(),
     key("group.streams.assignment.interval.ms", Int, "1000").min(0).cluster_wide(),
+    key("group.streams.assignment.refiner.class", Class, REFINER).internal().after_4_4_0(),
     key("group.streams.assignor.offload.enable", Boolean, "true").cluster_wide().internal(),
     key("group.streams.assignors", List, "sticky").not_empty(),
     key("group.streams.heartbeat.interval.ms", Int, "5000").min(1),
@@ -114,6 +117,7 @@ pub(super) const KEYS: &[Key] = &[
     key("log.initial.task.delay.ms", Long, "30000").min(0).internal(),
     key("log.retention.check.interval.ms", Long, "300000").min(1),
     key("max.incremental.fetch.session.cache.slots", Int, "1000").min(0),
+    key("max.partitions.per.fetch.session", Int, "10000").min(1).after_4_4_0(),
     key("max.request.partition.size.limit", Int, "2000").min(1),
     key("num.recovery.threads.per.data.dir", Int, "2").min(1).cluster_wide().shipped("1"),
     unset("num.replica.alter.log.dirs.threads", Int),

@@ -344,6 +344,7 @@ pub(super) const JAVA: &[Key] = &[
     key("internal.metadata.max.batch.size.in.bytes", Int, "8388608").internal(),
     key("kafka.metrics.polling.interval.secs", Int, "10").min(1),
     key("kafka.metrics.reporters", List, ""),
+    key("message.max.array.length", Int, "1000000").min(1).internal().after_4_4_0(),
     key("metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter").cluster_wide(),
     key("metrics.num.samples", Int, "2").min(1),
     key("metrics.recording.level", String, "INFO"),
@@ -362,6 +363,8 @@ pub(super) const JAVA: &[Key] = &[
     key("socket.connection.setup.timeout.max.ms", Long, "30000"),
     key("socket.connection.setup.timeout.ms", Long, "10000"),
     key("ssl.keymanager.algorithm", String, "SunX509").per_broker(),
+    key("ssl.max.net.write.buffer.bytes", Int, "131072").range(65_536, 1_048_576).cluster_wide()
+        .after_4_4_0(),
     key("ssl.protocol", String, "TLSv1.3").per_broker(),
     unset("ssl.provider", String).per_broker(),
     unset("ssl.secure.random.implementation", String).per_broker(),

@@ -162,6 +162,9 @@ pub struct Key {
     pub reader: Reader,
     /// True for a key that DescribeConfigs shows only where it is set.
     pub internal: bool,
+    /// True for a key that Kafka 4.4.0 lacks. kraftd describes a node as that release does, so
+    /// DescribeConfigs shows the key only where it is set.
+    pub is_after_4_4_0: bool,
     /// The value in the files that Kafka ships, for keys of brokers where it is not the default.
     pub shipped: Option<&'static str>,
     /// The description for the manual. Empty for configs that kraftd does not read.
@@ -189,6 +192,7 @@ pub(super) const fn unset(name: &'static str, kind: Kind) -> Key {
         mode: Mode::ReadOnly,
         reader: Reader::Brokers,
         internal: false,
+        is_after_4_4_0: false,
         shipped: None,
         about: "",
         fallbacks: &[],
@@ -247,6 +251,11 @@ impl Key {
 
     pub(super) const fn internal(mut self) -> Self {
         self.internal = true;
+        self
+    }
+
+    pub(super) const fn after_4_4_0(mut self) -> Self {
+        self.is_after_4_4_0 = true;
         self
     }
 

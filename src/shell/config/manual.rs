@@ -26,8 +26,8 @@ They are dynamic, except for `log.flush.scheduler.interval.ms` and those in hour
 
 ## Broker configs
 
-Only brokers read Kafka's other configs, such as `broker.rack`. kraftd ignores them, and
-lists them in a note.
+Only brokers read Kafka's other configs, such as `broker.rack` and
+`max.partitions.per.fetch.session`. kraftd ignores them, and lists them in a note.
 ";
 
 /// The tables: reader, title, and the scope that rows do not repeat.
@@ -48,8 +48,9 @@ const LISTS: [(Reader, &str, &str); 3] = [
     (
         Reader::Java,
         "Configs without effect",
-        "Unlike the Java controller, kraftd ignores these. It warns only about a Java class\n\
-         that it cannot load, and lists the others in a note:",
+        "Unlike the Java controller, kraftd ignores these, and the internal\n\
+         `message.max.array.length`. It warns only about a Java class that it cannot load, and\n\
+         lists the others in a note:",
     ),
     (
         Reader::Plugins,

@@ -273,7 +273,7 @@ impl Describer<'_> {
 
         // Show Kafka's public configs, and every other config that is set in `server.properties` or
         // by a valid dynamic config.
-        let is_shown = |key: &&Key| !key.internal && key.is_in_java();
+        let is_shown = |key: &&Key| !key.internal && !key.is_after_4_4_0 && key.is_in_java();
         let public_keys = keys::all().filter(is_shown);
         let mut names: BTreeSet<&str> = public_keys.map(|key| key.name).collect();
         names.extend(self.settings.static_configs.keys().map(String::as_str));

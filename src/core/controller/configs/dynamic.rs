@@ -97,7 +97,7 @@ mod tests {
             let value = if name == "ssl.client.auth" {
                 "none"
             } else {
-                "1"
+                "100000"
             };
             let at = |level| has_effect(name, value, level);
             (at(Level::Cluster), at(Level::Node))
@@ -111,6 +111,12 @@ mod tests {
         assert_eq!(levels("listener.name.x.max.connections"), (true, true));
         assert_eq!(levels("max.connections"), (true, true));
         assert_eq!(levels("cordoned.log.dirs"), (false, true));
+        assert_eq!(levels("max.partitions.per.fetch.session"), (false, false));
+        assert_eq!(levels("message.max.array.length"), (false, false));
+        for prefix in ["", "listener.name.x."] {
+            let name = format!("{prefix}ssl.max.net.write.buffer.bytes");
+            assert_eq!(levels(&name), (true, true));
+        }
     }
 
     #[test]

@@ -30,7 +30,7 @@ fn server_keys_equal_those_of_java() {
     let rows = text.lines().skip(1).map(|line| line.split('\t').collect());
     let java: BTreeMap<&str, Vec<&str>> = rows.map(|row: Vec<&str>| (row[0], row)).collect();
     let dynamic_only: Vec<&str> = broker::DYNAMIC_ONLY.iter().map(|key| key.name).collect();
-    let keys = || all().filter(|key| key.is_in_java());
+    let keys = || all().filter(|key| key.is_in_java() && !key.is_after_4_4_0);
     assert_eq!(keys().count(), java.len() + dynamic_only.len());
     for key in keys().filter(|key| !dynamic_only.contains(&key.name)) {
         let default = match key.name {

@@ -128,6 +128,26 @@ fn valid_configs_of_brokers_threads_and_known_plugins_make_one_note() {
 }
 
 #[test]
+fn configs_of_kafka_4_4_1_are_validated_and_ignored() {
+    for (key, valid, invalid) in [
+        ("max.partitions.per.fetch.session", 1, 0),
+        ("message.max.array.length", 1, 0),
+        ("ssl.max.net.write.buffer.bytes", 65_536, 65_535),
+        ("ssl.max.net.write.buffer.bytes", 1_048_576, 1_048_577),
+    ] {
+        let findings = |value| match load_lines(&[&format!("{key}={value}")]) {
+            Ok(loaded) => texts(&loaded.warnings) + &texts(&loaded.notes),
+            Err(findings) => texts(&findings),
+        };
+
+        let note = findings(valid);
+        assert!(note.contains(&format!("{key}: only brokers, ")), "{note}");
+        let error = findings(invalid);
+        assert!(error.contains(&format!("{key}={invalid}: must")), "{error}");
+    }
+}
+
+#[test]
 fn misspelt_and_invalid_configs_of_brokers_still_warn() {
     let map = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,INTERNAL:SASL_PLAINTEXT";
     for line in [
@@ -484,7 +504,7 @@ fn no_warning_advises_to_remove_a_key_that_brokers_may_need() {
 #[test]
 fn slip_in_a_number_or_a_name_is_named() {
     let findings = |line| match load_lines(&[line]) {
-        Ok(loaded) => texts(&loaded.warnings),
+        Ok(loaded) => texts(&loaded.warnings) + &texts(&loaded.notes),
         Err(findings) => texts(&findings),
     };
     for (line, words) in [

@@ -106,6 +106,8 @@ fn value_that_no_broker_reads_is_refused_unless_forwarded() {
         ("unclean.leader.election.enable", "no", [false, false]),
         ("leader.replication.throttled.rate", "-1", [false, false]),
         ("listener.name.a.max.connections", "x", [false, false]),
+        ("ssl.max.net.write.buffer.bytes", "65535", [false, false]),
+        ("ssl.max.net.write.buffer.bytes", "65536", [true, true]),
         ("log.segment.bytes", "1000", [true, false]),
         ("log.message.downconversion.enable", "no", [false, true]),
         ("metric.reporters", "a,,b", [true, true]),
