@@ -18,6 +18,9 @@ use crate::image::TopicRef;
 use crate::records::VersionedRecord;
 use crate::types::{ApiError, ErrorCode, PartitionId};
 
+/// The longest file name on the file systems of brokers.
+const DIRECTORY_NAME_MAX: usize = 255;
+
 /// Handles CreatePartitions v0 to v3.
 ///
 /// # Errors
@@ -148,6 +151,19 @@ fn add_partitions(
             "The topic {} currently has {current_count} partition(s); {} would not be an increase.",
             requested.name.as_str(),
             requested.count
+        ));
+    }
+
+    // A broker that cannot create a partition's directory takes its whole log directory offline.
+    // CreateTopics needs no such check: the longest name fits with 100,000 partitions, which is
+    // more than one request may create.
+    let last_index = requested.count - 1;
+    let directory_name_length = format!("{}-{last_index}", topic.name()).len();
+    if directory_name_length > DIRECTORY_NAME_MAX {
+        return invalid_partitions(format!(
+            "Brokers cannot create the directory of partition {last_index}: its name would have \
+             {directory_name_length} characters, and the limit is {DIRECTORY_NAME_MAX}. Use \
+             fewer partitions, or a topic with a shorter name."
         ));
     }
 

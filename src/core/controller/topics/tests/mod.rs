@@ -234,6 +234,27 @@ fn huge_counts_are_rejected() {
 }
 
 #[test]
+fn partition_whose_directory_name_is_too_long_is_rejected() {
+    let mut world = World::with_brokers(&[1]);
+    let longest = topic(&"x".repeat(249), 1, 1);
+    let grown = km::create_partitions_request::CreatePartitionsTopic::default()
+        .with_name(longest.name.clone())
+        .with_assignments(None);
+    world.take(7, create(vec![longest])).unwrap();
+    let mut grow = |count| {
+        let topics = vec![grown.clone().with_count(count)];
+        let request = km::CreatePartitionsRequest::default().with_topics(topics);
+        let decision = world.take(3, Request::CreatePartitions(request)).unwrap();
+        codes(&decision.reply)
+    };
+
+    for count in (10_000..=100_000).step_by(10_000) {
+        assert_eq!(grow(count), [0], "{count}");
+    }
+    assert_eq!(grow(100_001), [ErrorCode::InvalidPartitions.code()]);
+}
+
+#[test]
 fn deletion_finds_only_committed_topics() {
     let mut world = World::with_brokers(&[1]);
     world.run(7, create(vec![topic("old", 1, 1)])).unwrap();
