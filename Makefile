@@ -199,6 +199,8 @@ SOAK := 'scenes S=kafka-suite' sim-long model-twins planted growth \
   'scenes S=advice T=advice::remedies COMPAT_CONTROLLER=java' \
   'scenes S=outages,monitoring GROUP=suite COMPAT=full' \
   'scenes GROUP=promises KAFKA=3.9.2' \
+  'scenes S=brokers,files,quorum,secure GROUP=test KAFKA=4.2.2' \
+  'scenes S=brokers,files,quorum,secure GROUP=test KAFKA=4.3.2' \
   'scenes S=false_alarms GROUP=long KAFKA=3.9.2' \
   'scenes S=prometheus KAFKA=3.9.2' \
   'upgrade KAFKA=3.9.2' \
@@ -330,7 +332,7 @@ fixtures: needs/java+maven ## record fixtures/ again from real Kafka processes (
 	compat/record.sh $(WHAT)
 
 .PHONY: release-diff
-release-diff: needs/$(BUILDING)+java+maven ## the schemas, configs and feature levels in which a Kafka release differs from the one that kraftd implements (KAFKA=4.3.1)
+release-diff: needs/$(BUILDING)+java+maven ## the schemas, configs and feature levels in which a Kafka release differs from the one that kraftd implements (KAFKA=4.3.2)
 	compat/jars.sh $(REFERENCE) $(KAFKA)
 	cargo run --example release-diff -- $(REFERENCE) $(KAFKA)
 
@@ -352,8 +354,8 @@ test-jars:
 	compat/jars.sh $(REFERENCE) shell-$(REFERENCE)
 	compat/classes.sh $(REFERENCE)
 ci-jars:
-	compat/jars.sh $(REFERENCE) 3.9.2 4.0.2 4.1.2 4.2.1 4.3.1 shell-3.9.2 shell-4.3.1 strimzi \
-	  exporter-0.20.0 exporter-1.0.1
+	compat/jars.sh $(REFERENCE) 3.9.2 4.0.2 4.1.2 4.2.1 4.2.2 4.3.2 shell-3.9.2 shell-4.3.1 \
+	  strimzi exporter-0.20.0 exporter-1.0.1
 	compat/classes.sh $(KAFKA)
 	compat/kafka-suite/run-suite --prepare
 

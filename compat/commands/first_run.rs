@@ -68,6 +68,7 @@ fn metadata_shell_reads_the_example() {
 
 #[runs::in_promises]
 fn metadata_shell_of_each_other_release_reads_the_example() {
+    // Maven has no shell of 4.2.2 and 4.3.2.
     ["shell-3.9.2", "4.0.2", "4.1.2", "4.2.1", "shell-4.3.1"]
         .into_iter()
         .for_each(list_topics);
@@ -92,7 +93,7 @@ fn make_run_works_with_the_oldest_release() {
 
 #[runs::in_promises]
 fn make_run_works_with_each_later_release() {
-    ["4.0.2", "4.1.2", "4.2.1", "4.3.1", "4.4.0"]
+    ["4.0.2", "4.1.2", "4.2.2", "4.3.2", "4.4.0"]
         .into_iter()
         .for_each(follow_make_run);
 }

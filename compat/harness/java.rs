@@ -31,22 +31,36 @@ pub(crate) fn example(name: &str) -> PathBuf {
 /// The ends of the range of releases that kraftd supports.
 pub(crate) const OLDEST: &str = "3.9.2";
 const NEWEST: &str = "4.4.0";
+/// The values of `KAFKA`. Those between the ends serve only the scenes that `make soak` names.
+const RELEASES: [&str; 4] = [OLDEST, "4.2.2", "4.3.2", NEWEST];
 
 /// The release of tools, brokers and Java controllers: `KAFKA`, or else the newest.
 pub(crate) fn release() -> &'static str {
-    match &*std::env::var("KAFKA").unwrap_or_default() {
-        "" | NEWEST => NEWEST,
-        OLDEST => OLDEST,
-        other => panic!("KAFKA={other} is neither {OLDEST} nor {NEWEST}"),
+    let chosen = std::env::var("KAFKA").unwrap_or_default();
+    if chosen.is_empty() {
+        return NEWEST;
     }
+    let known = RELEASES.into_iter().find(|release| *release == chosen);
+    known.unwrap_or_else(|| panic!("KAFKA={chosen} is none of {RELEASES:?}"))
+}
+
+/// The option of `format` for the highest level at which the brokers of [`release`] register.
+/// `None` if that is the default level.
+pub(super) fn release_version_option() -> Option<String> {
+    let (minor_release, _patch) = release().rsplit_once('.')?;
+    (release() != NEWEST).then(|| format!("--release-version={minor_release}"))
 }
 
 /// The name in `release` of a main class of the newest release.
 pub(super) fn main_class<'a>(release: &str, main: &'a str) -> &'a str {
     match (release, main) {
         (OLDEST, "org.apache.kafka.tools.AclCommand") => "kafka.admin.AclCommand",
-        (OLDEST, "org.apache.kafka.tools.ConfigCommand") => "kafka.admin.ConfigCommand",
-        (OLDEST, "org.apache.kafka.tools.DumpLogSegments") => "kafka.tools.DumpLogSegments",
+        (OLDEST | "4.2.2" | "4.3.2", "org.apache.kafka.tools.ConfigCommand") => {
+            "kafka.admin.ConfigCommand"
+        }
+        (OLDEST | "4.2.2", "org.apache.kafka.tools.DumpLogSegments") => {
+            "kafka.tools.DumpLogSegments"
+        }
         _ => main,
     }
 }

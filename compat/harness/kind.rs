@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::driver::Driver;
-use super::java::{OLDEST, kraftd_path, release};
+use super::java::{kraftd_path, release, release_version_option};
 use super::process::run;
 
 /// The cluster id of every scenario.
@@ -40,9 +40,12 @@ impl Kind {
         if let Self::Java(release) = self {
             Driver::start_on(release, "").job(&[&["storage"], &args[..]].concat());
         } else {
-            // Brokers do not register at a level above that of their release.
             let has_level = more.contains(&"-r") || more.contains(&"--release-version");
-            let level = (release() == OLDEST && !has_level).then_some("--release-version=3.9");
+            let level = if has_level {
+                None
+            } else {
+                release_version_option()
+            };
             let ended = run(kraftd().args(args).args(level));
             assert_eq!(ended.code, Some(0), "format of {config}: {ended:?}");
         }
