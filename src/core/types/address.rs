@@ -196,6 +196,12 @@ pub fn parse_ip_address(text: &str) -> Option<IpAddr> {
         return None;
     }
 
+    // A JVM limits the zeros only in an IPv4 address at the end of an IPv6 address.
+    let (_, last_part) = text.rsplit_once(':').unwrap_or_default();
+    if last_part.contains('.') && last_part.len() > "255.255.255.255".len() {
+        return None;
+    }
+
     let address = text.parse::<IpAddr>().or_else(|_| {
         let numbers = text.split_inclusive(['.', ':']);
         String::from_iter(numbers.map(without_leading_zeros)).parse()
@@ -264,6 +270,7 @@ mod tests {
             "::1%a b",
             "1::2::3",
             "10000::",
+            "::ffff:0010.100.100.100",
         ] {
             assert_eq!(Host::new(text).address(), None, "{text}");
         }

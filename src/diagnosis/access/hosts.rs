@@ -13,13 +13,7 @@ use kraftd_core::controller::security::authorize::{
 use kraftd_core::image::Acl;
 use kraftd_core::types::{Principal, java_ip_address, parse_ip_address};
 
-use super::Question;
-
-/// Whether the ACL's host is neither an address, nor a CIDR block, nor the wildcard. Such an ACL
-/// never matches, because Kafka compares the host only with the client's IP address.
-pub(super) fn is_host_name(acl: &Acl) -> bool {
-    acl.host != WILDCARD && !acl.host.contains('/') && parse_ip_address(&acl.host).is_none()
-}
+use super::{Question, is_host_name};
 
 /// Whether the ACL certainly applies to a client at `address` in the releases that compare texts.
 fn matches_host_as_text(acl: &Acl, address: IpAddr) -> bool {

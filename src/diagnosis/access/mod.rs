@@ -19,11 +19,10 @@ pub use kraftd_core::controller::security::authorize::{Operation, Resource};
 use kraftd_core::image::{Acl, Acls};
 use kraftd_core::types::format::{clock, list};
 use kraftd_core::types::time::iso_time;
-use kraftd_core::types::{OneLine, Principal, Timestamp, Uuid, quote};
+use kraftd_core::types::{OneLine, Principal, Timestamp, Uuid, parse_ip_address, quote};
 use serde_json::{Value, json};
 
 use self::deciding_nodes::DecidingNodes;
-use self::hosts::is_host_name;
 pub use self::intent::ClientIntent;
 use crate::checks::agreement::NodeIdsByRole;
 
@@ -323,6 +322,12 @@ pub fn describe_acl(acl: &Acl) -> String {
 /// Whether the ACL's principal lacks a type such as `User:`, which old releases accepted.
 pub(crate) fn lacks_principal_type(acl: &Acl) -> bool {
     !acl.principal.contains(':')
+}
+
+/// Whether the ACL's host is neither an address, nor a CIDR block, nor the wildcard. Such an ACL
+/// never matches, because Kafka compares the host only with the client's IP address.
+fn is_host_name(acl: &Acl) -> bool {
+    acl.host != WILDCARD && !acl.host.contains('/') && parse_ip_address(&acl.host).is_none()
 }
 
 /// Detects a common mistake in an ACL that seems meant for the resource `name`: a host name, or a

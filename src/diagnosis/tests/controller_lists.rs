@@ -247,7 +247,7 @@ fn only_addresses_that_matter_are_tested() {
     for (servers, expected) in [
         (ALL_VOTERS, ""),
         ("c11:9093,c12:9094,c13:9093,old:1", ""),
-        ("c11:9093,old:1,[::1]:2,old:1", "[::1]:2,old:1"),
+        ("c11:9093,old:1,[::1]:2,old:1", "old:1,[::1]:2"),
     ] {
         let cluster = cluster(servers);
         let plan = cluster.facts.address_test_plan(&cluster.image);

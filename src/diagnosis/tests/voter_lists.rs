@@ -86,7 +86,7 @@ fn fenced_broker_that_fetches_is_told_to_restart_only_if_its_list_is_right() {
         let cluster = cluster(leader, &[(QUORUM_VOTERS_KEY, list)]);
         advice_when_fenced(cluster, &format!("{QUORUM_VOTERS_KEY}={list}"))
     };
-    let moved = format!("{SHORT},13@c13:9094");
+    let moved = format!("{SHORT},13@c13:9000");
     assert!(advice(13, SHORT).contains("lacks the active controller, voter 13"));
     assert!(advice(13, &moved).contains("the active controller is at c13:9093"));
     assert!(advice(13, WHOLE).contains("its heartbeats fail"));
