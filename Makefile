@@ -154,7 +154,7 @@ endif
 BENCHMARKS := $(TASKS) filtered cargo test --test compat -- --test-threads=1 --nocapture
 
 .PHONY: package
-package: needs/$(BUILDING)+python ## static binary, Debian package and container image in target/dist (KRAFTD=binary skips the build)
+package: needs/$(BUILDING)+python+debian$(if $(KRAFTD),,+musl+rust-musl) ## static binaries, Debian packages and an image for amd64 and arm64 in target/dist (KRAFTD=binary packages only that)
 	CARGO_PROFILE_RELEASE_LTO=thin CARGO_PROFILE_RELEASE_OPT_LEVEL=3 \
 	  CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 python3 packaging/build.py
 
@@ -312,9 +312,7 @@ MACOS := aarch64-apple-darwin
 
 # A type check links nothing, so `true` stands in for the compilers, which would need Apple's SDK.
 .PHONY: macos
-macos: needs/$(BUILDING) ## type-check the program for macOS
-	@[[ -d $$(rustc --print target-libdir --target $(MACOS)) ]] || rustup target add $(MACOS) \
-	  || { echo "This target needs Rust's standard library for $(MACOS), or rustup to fetch it." >&2; exit 1; }
+macos: needs/$(BUILDING)+rust-macos ## type-check the program for macOS
 	mkdir -p target && printf '#!/bin/sh\n: >"$$2"\n' >target/empty-archive && chmod +x target/empty-archive
 	CC_$(subst -,_,$(MACOS))=true CXX_$(subst -,_,$(MACOS))=true \
 	  AR_$(subst -,_,$(MACOS))=$(CURDIR)/target/empty-archive \

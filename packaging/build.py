@@ -1,6 +1,10 @@
-"""Builds the static binary, the Debian package and the container image in target/dist.
+"""Builds the static binaries, the Debian packages and the container image in target/dist.
 
-KRAFTD names an existing binary to use instead, which may need shared libraries.
+The files for the architecture of this machine are at the top, and those for the other one in a
+folder of its name. The image has both.
+
+KRAFTD names an existing binary for this machine, which may need shared libraries. Then only that
+binary is packaged.
 """
 
 import gzip
@@ -21,7 +25,11 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 DIST = TARGET / "dist"
+# The only binary that can run here.
+OWN_PROGRAM = DIST / "kraftd"
 OCI = "application/vnd.oci.image."
+# The name of each architecture in Debian and in an image, and the name that compilers use.
+PROCESSORS = {"amd64": "x86_64", "arm64": "aarch64"}
 DATA = "var/lib/kafka/data"
 NOTICES = "THIRD-PARTY-NOTICES"
 LICENCE_FILE = re.compile(r"(?i)(^|/)((un)?licen[cs]e|copying|copyright|notice)(?!.*\.(rs|c|h)$)")
@@ -65,6 +73,7 @@ def source_time():
 
 
 TIME = source_time()
+OWN_ARCHITECTURE = run("dpkg", "--print-architecture").strip()
 
 
 def put(path, content):
@@ -77,9 +86,8 @@ def put(path, content):
         path.chmod(0o755 if os.access(content, os.X_OK) else 0o644)
 
 
-def rust_target(is_static):
-    host = run("rustc", "--print", "host-tuple").strip()
-    return host.replace("-gnu", "-musl") if is_static else host
+def rust_target(architecture, is_static):
+    return f"{PROCESSORS[architecture]}-unknown-linux-{'musl' if is_static else 'gnu'}"
 
 
 def remap_paths():
@@ -101,18 +109,27 @@ def remap_paths():
     os.environ["CC_SHELL_ESCAPED_FLAGS"] = "1"
 
 
-def build():
+def build(architecture):
     """Returns the path of the static binary."""
-    target = rust_target(is_static=True)
-    if not shutil.which("musl-gcc"):
-        sys.exit("This target needs musl-gcc, from the package musl-tools.")
-    if not Path(run("rustc", "--print", "target-libdir", "--target", target).strip()).exists():
-        if not shutil.which("rustup"):
-            sys.exit(f"This target needs Rust's library for {target}, or rustup to fetch it.")
-        run("rustup", "target", "add", target)
-    remap_paths()
+    target, processor = rust_target(architecture, is_static=True), PROCESSORS[architecture]
+    name = target.replace("-", "_")
+    # Only the libraries' C code needs musl's wrapper, for the headers. Rust links its own musl.
+    os.environ.setdefault(f"CC_{name}", f"{processor}-linux-musl-gcc")
+    os.environ.setdefault(f"CARGO_TARGET_{name.upper()}_LINKER", f"{processor}-linux-gnu-gcc")
     run("cargo", "build", "--locked", "--release", "--bin", "kraftd", "--target", target)
     return TARGET / target / "release/kraftd"
+
+
+def binaries():
+    """The binary of each architecture."""
+    if given := os.environ.get("KRAFTD"):
+        try:
+            run(ROOT / given, "--version")
+        except OSError as error:
+            sys.exit(f"KRAFTD must be a binary for this machine ({OWN_ARCHITECTURE}): {error}")
+        return {OWN_ARCHITECTURE: given}
+    remap_paths()
+    return {architecture: build(architecture) for architecture in PROCESSORS}
 
 
 def libraries(program):
@@ -160,10 +177,10 @@ def licence(title, path):
     return title, text
 
 
-def linked_licences(program):
+def linked_licences(program, architecture):
     shared = libraries(program)
     features = "gssapi" if any("gssapi" in path for path in shared) else ""
-    found = list(crate_licences(rust_target(is_static=not shared), features))
+    found = list(crate_licences(rust_target(architecture, is_static=not shared), features))
     rust = Path(run("rustc", "--print", "sysroot").strip(), "share/doc/rust")
     found.append(licence("Rust's standard library", rust / "COPYRIGHT-library.html"))
     for name in ["Apache-2.0", "LLVM-exception", "MIT", "Unicode-3.0"]:
@@ -200,21 +217,23 @@ def put_program(tree, program):
     (tree / "usr/lib/kraftd/bin/java").symlink_to("../../../bin/kraftd")
 
 
-def debian(tree, program, version, architecture):
+def debian(tree, folder, version, architecture):
+    """Packages the binary and the notices in `folder`, and writes the package there."""
+    program = folder / "kraftd"
     put_program(tree, program)
     put(tree / "lib/systemd/system/kraftd.service", HERE / "kraftd.service")
     put(tree / "etc/kraftd/server.properties", HERE / "server.properties")
     share = tree / "usr/share"
     put(share / "doc/kraftd/copyright", ROOT / "LICENSE")
-    put(share / "doc/kraftd" / NOTICES, DIST / NOTICES)
+    put(share / "doc/kraftd" / NOTICES, folder / NOTICES)
     for page in ROOT.glob("docs/**/*.*"):
         if page.suffix in [".md", ".yml", ".json", ".png"]:
             put(share / "doc/kraftd" / page.relative_to(ROOT / "docs"), page)
     for example in HERE.glob("*.yaml"):
         put(share / "doc/kraftd" / example.name, example)
     for shell, path in COMPLETIONS.items():
-        put(share / path, run(program, "completions", shell))
-    run(program, "man", share / "man/man1")
+        put(share / path, run(OWN_PROGRAM, "completions", shell))
+    run(OWN_PROGRAM, "man", share / "man/man1")
     run("gzip", "-9nr", share / "man")
     depends = "passwd"
     if glibc := re.findall(r"GLIBC_2\.(\d+)", run("readelf", "--version-info", program)):
@@ -236,7 +255,7 @@ def debian(tree, program, version, architecture):
     put(tree / "DEBIAN/conffiles", "/etc/kraftd/server.properties\n")
     for script in HERE.glob("debian/*"):
         put(tree / "DEBIAN" / script.name, script)
-    run("dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", tree, DIST)
+    run("dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", tree, folder)
 
 
 def archive(tree, path):
@@ -267,8 +286,8 @@ def layer(tree, program, licences):
     return archive(tree, tree.with_suffix(".tar")).read_bytes()
 
 
-def image(tree, files, version, architecture):
-    """An OCI layout, with the manifest.json that `docker load` reads."""
+def image(tree, layers, version):
+    """An OCI layout whose tag is an index, with one image for each architecture in `layers`."""
 
     def digest(content):
         return "sha256:" + hashlib.sha256(content).hexdigest()
@@ -282,51 +301,71 @@ def image(tree, files, version, architecture):
         (tree / name(descriptor)).write_bytes(content)
         return descriptor
 
+    def document(kind, **fields):
+        return blob(kind, {"schemaVersion": 2, "mediaType": OCI + kind, **fields})
+
     (tree / "blobs/sha256").mkdir(parents=True)
-    packed = blob("layer.v1.tar+gzip", gzip.compress(files, 6, mtime=0))
-    config = blob("config.v1+json", {
-        "architecture": architecture,
-        "os": "linux",
-        "config": CONTAINER,
-        "rootfs": {"type": "layers", "diff_ids": [digest(files)]},
-    })
-    kind, tag = "manifest.v1+json", f"kraftd:{version}"
-    manifest = {"schemaVersion": 2, "mediaType": OCI + kind, "config": config, "layers": [packed]}
-    manifest = blob(kind, manifest)
-    manifest["annotations"] = {
+    tag, manifests = f"kraftd:{version}", []
+    for architecture, files in sorted(layers.items()):
+        platform = {"architecture": architecture, "os": "linux"}
+        packed = blob("layer.v1.tar+gzip", gzip.compress(files, 6, mtime=0))
+        rootfs = {"type": "layers", "diff_ids": [digest(files)]}
+        config = blob("config.v1+json", {**platform, "config": CONTAINER, "rootfs": rootfs})
+        manifest = document("manifest.v1+json", config=config, layers=[packed])
+        manifests.append({**manifest, "platform": platform})
+        if architecture == OWN_ARCHITECTURE:
+            # Without containerd's image store, `docker load` reads only this: one image for a tag.
+            docker = [{"Config": name(config), "RepoTags": [tag], "Layers": [name(packed)]}]
+            put(tree / "manifest.json", json.dumps(docker))
+
+    index = document("index.v1+json", manifests=manifests)
+    index["annotations"] = {
         "org.opencontainers.image.ref.name": version,
         "io.containerd.image.name": f"docker.io/library/{tag}",
     }
-    for path, document in {
-        "oci-layout": {"imageLayoutVersion": "1.0.0"},
-        "index.json": {"schemaVersion": 2, "manifests": [manifest]},
-        "manifest.json": [{"Config": name(config), "RepoTags": [tag], "Layers": [name(packed)]}],
-    }.items():
-        put(tree / path, json.dumps(document))
+    put(tree / "index.json", json.dumps({"schemaVersion": 2, "manifests": [index]}))
+    put(tree / "oci-layout", json.dumps({"imageLayoutVersion": "1.0.0"}))
     archive(tree, DIST / "kraftd-image.tar")
 
 
+def folder_of(architecture):
+    """A folder for the other architecture leaves `dpkg -i kraftd_*.deb` one file to match."""
+    return DIST if architecture == OWN_ARCHITECTURE else DIST / architecture
+
+
+def package(work, version, architecture):
+    """Writes the files beside the binary of one architecture. Returns its layer of the image."""
+    folder = folder_of(architecture)
+    program = folder / "kraftd"
+    licences = linked_licences(program, architecture)
+    put(folder / "LICENSE", ROOT / "LICENSE")
+    put(folder / NOTICES, notices(licences))
+    crates = sorted({re.split(": | by ", title)[0] for title, _ in licences})
+    put(folder / "DEPENDENCIES", "".join(f"{it}\n" for it in crates))
+    debian(work / "debian", folder, version, architecture)
+    return layer(work / "layer", program, licences)
+
+
 def main(work):
-    if not (shutil.which("dpkg-deb") and shutil.which("strip") and CERTIFICATES.exists()):
-        sys.exit("This target needs Debian or Ubuntu, with binutils and ca-certificates.")
     os.umask(0o022)
     os.environ["SOURCE_DATE_EPOCH"] = str(TIME)
-    program = work / "kraftd"
-    run("strip", "--strip-debug", "-o", program, os.environ.get("KRAFTD") or build())
-    version = run(program, "--version").split()[1]
-    architecture = run("dpkg", "--print-architecture").strip()
-    licences = linked_licences(program)
+    built = binaries()
+    # KRAFTD may name a file in the folder that is about to be emptied.
+    for architecture, binary in built.items():
+        strip = f"{PROCESSORS[architecture]}-linux-gnu-strip"
+        run(strip, "--strip-debug", "-o", work / f"kraftd-{architecture}", binary)
     shutil.rmtree(DIST, ignore_errors=True)
-    put(DIST / "kraftd", program)
-    put(DIST / "LICENSE", ROOT / "LICENSE")
-    put(DIST / NOTICES, notices(licences))
-    debian(work / "debian", program, version, architecture)
-    image(work / "image", layer(work / "layer", program, licences), version, architecture)
-    crates = sorted({re.split(": | by ", title)[0] for title, _ in licences})
-    put(DIST / "DEPENDENCIES", "".join(f"{it}\n" for it in crates))
-    sums = {it.name: hashlib.sha256(it.read_bytes()).hexdigest() for it in sorted(DIST.iterdir())}
+    for architecture in built:
+        put(folder_of(architecture) / "kraftd", work / f"kraftd-{architecture}")
+
+    version = run(OWN_PROGRAM, "--version").split()[1]
+    layers = {it: package(work / it, version, it) for it in built}
+    image(work / "image", layers, version)
+
+    files = sorted(it for it in DIST.rglob("*") if it.is_file())
+    sums = {it.relative_to(DIST): hashlib.sha256(it.read_bytes()).hexdigest() for it in files}
     put(DIST / "SHA256SUMS", "".join(f"{digest}  {name}\n" for name, digest in sums.items()))
-    for path in sorted(DIST.iterdir()):
+    for path in [*files, DIST / "SHA256SUMS"]:
         print(f"{path}  {path.stat().st_size / 1e6:.1f} MB")
 
 

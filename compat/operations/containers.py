@@ -48,8 +48,10 @@ class Containers:
 
     def __init__(self, resolver):
         version = sh("kraftd --version").split()[1]
+        # skopeo picks this machine's platform from the index, which umoci cannot.
         sh(f"""mkdir image; tar -C image -xf {DIST}/kraftd-image.tar
-            umoci unpack --image image:{version} bundle""")
+            skopeo copy oci:image:{version} oci:pulled:{version}
+            umoci unpack --image pulled:{version} bundle""")
         Path(ROOTFS, "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\n{resolver}\n")
         sh(f"touch {ROOTFS}/etc/hosts; mount --bind {ROOTFS}/etc/resolv.conf /etc/resolv.conf")
         cleanup.callback(sh, "umount -l /etc/resolv.conf")

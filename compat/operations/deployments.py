@@ -188,7 +188,7 @@ def pods():
 if __name__ == "__main__":
     if os.geteuid() != 0 or not DIST.exists():
         sys.exit("This target needs root, and the files of `make package`.")
-    if missing := [it for it in ["debootstrap", "umoci", "ip"] if not shutil.which(it)]:
+    if missing := [it for it in ["debootstrap", "skopeo", "umoci", "ip"] if not shutil.which(it)]:
         sys.exit(f"This target needs these programs in PATH: {', '.join(missing)}.")
     if "KRAFTD_IN_NAMESPACE" not in os.environ:
         if not DEBIAN.exists():

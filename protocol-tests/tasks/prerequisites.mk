@@ -58,6 +58,29 @@ has.packages = { type prometheus promtool ip krb5-config c++ patch && /sbin/ldco
   || { [[ $$EUID == 0 ]] && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qqy --no-install-recommends $(PACKAGES); }
 lacks.packages = This target needs these Debian packages, which it installs only as root: $(PACKAGES).
 
+has.debian = [[ $$(dpkg --print-architecture) =~ ^(amd64|arm64)$$ && -f /etc/ssl/certs/ca-certificates.crt ]] && type strip readelf
+lacks.debian = This target needs Debian or Ubuntu on amd64 or arm64, with binutils and ca-certificates.
+
+# Each of these packages also installs the compiler for its architecture.
+has.musl = type x86_64-linux-musl-gcc aarch64-linux-musl-gcc
+lacks.musl = This target needs musl for both architectures. As root, run: \
+  dpkg --add-architecture amd64; dpkg --add-architecture arm64; apt-get update; apt-get install musl-dev:amd64 musl-dev:arm64
+
+# Succeeds if Rust has the standard library for this target, or rustup can fetch it.
+rust_library = { [[ -d $$(rustc --print target-libdir --target $(1)) ]] || rustup target add $(1); }
+
+has.rust-musl = $(call rust_library,x86_64-unknown-linux-musl) && $(call rust_library,aarch64-unknown-linux-musl)
+lacks.rust-musl = This target needs Rust's standard library for x86_64-unknown-linux-musl and aarch64-unknown-linux-musl, or rustup to fetch it.
+
+has.rust-macos = $(call rust_library,$(MACOS))
+lacks.rust-macos = This target needs Rust's standard library for $(MACOS), or rustup to fetch it.
+
+has.arm64-packages = [[ -x $${CARGO_TARGET_DIR:-target}/dist/arm64/kraftd ]]
+lacks.arm64-packages = This target needs the files that 'make package' builds for arm64 on an amd64 machine.
+
+has.emulation = type qemu-aarch64 skopeo umoci
+lacks.emulation = This target needs the Debian packages qemu-user, skopeo and umoci.
+
 has.kubernetes = type etcd kube-apiserver kubectl \
   || micromamba create -qy -p target/kubernetes -c conda-forge etcd kubernetes-server kubernetes-client
 lacks.kubernetes = This target needs etcd, kube-apiserver and kubectl, or micromamba to fetch them.
