@@ -183,7 +183,7 @@ ALL := test ci upgrade rustdoc macos sim-fixed 'model-twins STEPS=4' power \
   'scenes S=platforms GROUP=ci STRIMZI=full COMPAT_THREADS=1' \
   'scenes S=kerberos' \
   'scenes S=power_cuts T=series CUTS=2' \
-  page package 'scenes S=deployments'
+  page package 'scenes S=deployments' 'scenes S=arm64'
 
 SOAK := 'scenes S=kafka-suite' sim-long model-twins planted growth \
   'scenes S=differential T=::random_requests COUNT=5000 SEED=$(FRESH_SEED)' \

@@ -6,6 +6,7 @@
 
 mod advice;
 mod agreement;
+mod arm64;
 mod brokers;
 mod chaos;
 mod commands;

@@ -33,9 +33,16 @@ pub(crate) const MOUNTING_SUITE: &str = "monitoring";
 pub(crate) const NETWORK_SUITE: &str = "ipv6";
 pub(crate) const ONLY_START: &str = r#"exec "$@""#;
 
-pub(crate) const SUITES: [Suite; 9] = [
+pub(crate) const SUITES: [Suite; 10] = [
     Suite {
         name: "agreement",
+        ..PLAIN
+    },
+    Suite {
+        name: "arm64",
+        needs: &["arm64-packages", "emulation", "namespaces", "bridges"],
+        // The stored directories name ports of brokers, which another program may have by now.
+        in_namespace: Some(r#"exec unshare --net sh -ec 'ip link set lo up; exec "$@"' sh "$@""#),
         ..PLAIN
     },
     Suite {
