@@ -197,7 +197,10 @@ def system_licences(program):
     for path in libraries(program):
         # dpkg knows a library below either /lib or /usr/lib.
         pattern = "*" + os.path.realpath(path).removeprefix("/usr")
-        packages.add(run("dpkg-query", "--search", pattern).split(":")[0])
+        try:
+            packages.add(run("dpkg-query", "--search", pattern).split(":")[0])
+        except subprocess.CalledProcessError:
+            sys.exit(f"The binary needs {path}, whose licence is unknown: no package has the file.")
     return [licence(it, Path("/usr/share/doc", it, "copyright")) for it in sorted(packages)]
 
 
