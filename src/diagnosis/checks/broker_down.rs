@@ -145,7 +145,7 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
 fn advice_for_process_state(subject: &Subject<'_>, id: i32) -> String {
     let registration = subject.image().broker(NodeId(id));
     let name = match registration.and_then(|broker| broker.endpoints.first()) {
-        Some(endpoint) => format!("broker {id} ({})", endpoint.address().to_string()),
+        Some(endpoint) => format!("broker {id} ({})", endpoint.address()),
         None => format!("broker {id}"),
     };
 

@@ -325,7 +325,7 @@ fn advice_and_remedies(
              fault.",
             subject
                 .replication_endpoint(id)
-                .map(|endpoint| format!(": {}://{}", endpoint.name, endpoint.address().to_string()))
+                .map(|endpoint| format!(": {}://{}", endpoint.name, endpoint.address()))
                 .unwrap_or_default()
         ),
         Illness::Lagging => {

@@ -132,10 +132,7 @@ impl ClusterFacts {
         voter: NodeId,
     ) -> Option<bool> {
         let voters = self.voter_addresses(image);
-        let own = Vec::from_iter(
-            (voters.get(&voter).into_iter().flatten().cloned())
-                .chain(registered_addresses(image, voter)),
-        );
+        let own = voters.get(&voter)?;
         let reaches = |address: &HostPort| match self.address_tests.get(address) {
             _ if own.contains(address) => Some(true),
             Some(Destination::Voters(ids)) => Some(ids.contains(&voter)),
