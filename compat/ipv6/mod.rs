@@ -72,6 +72,8 @@ fn warnings_about_hosts(cluster: &Cluster, id: i32) -> Vec<String> {
     let words = ["2001:", "0.0.0.0", "advertise", "endpoint", "address"];
     let mut warnings = cluster[id].lines_with(" WARN ");
     warnings.retain(|line| words.iter().any(|word| line.contains(word)));
+    // This is true while the other voters start.
+    warnings.retain(|line| !line.contains(phrase("No leader for")));
     warnings
 }
 
