@@ -247,9 +247,10 @@ pub fn decide<'a>(
     let mut has_acls = false;
     for acl in resource_acls {
         has_acls = true;
+        // The host comes last, because it has to be parsed.
         if !(matches_principal(acl, principal)
-            && matches_host(acl)
-            && matches_operation(acl, operation))
+            && matches_operation(acl, operation)
+            && matches_host(acl))
         {
             continue;
         }
