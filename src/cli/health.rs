@@ -70,8 +70,9 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
         (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),
         (http, _) => ("--http", http.as_deref().unwrap_or(observe::HTTP_DEFAULT)),
     };
-    let (address, is_https) = Probe::address(listener)
-        .with_context(|| format!("{source}: '{listener}' is not [http://|https://]HOST:PORT"))?;
+    let (address, is_https) = Probe::address(listener).with_context(|| {
+        format!("{source}: '{listener}' is not [http://|https://]HOST:PORT, such as [::1]:9404")
+    })?;
     let probe = Probe::new(listener, &format!("/{check}z"), settings.clone())?;
 
     let clock = Clock::start();

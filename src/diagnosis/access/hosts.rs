@@ -15,14 +15,11 @@ use kraftd_core::types::{Principal, java_ip_address, parse_ip_address};
 
 use super::{Question, is_host_name};
 
-/// Whether the ACL certainly applies to a client at `address` in the releases that compare texts.
-fn matches_host_as_text(acl: &Acl, address: IpAddr) -> bool {
-    match parse_ip_address(&acl.host) {
-        None => matches_host(acl, address),
-        // Java's text for such a client ends with the zone of the node's interface.
-        Some(IpAddr::V6(host)) if host.is_unicast_link_local() => false,
-        Some(_) => acl.host == java_ip_address(address),
-    }
+/// The text that Java prints for a client's address. That of a link-local address is unknown,
+/// because it ends with the zone of the node's interface.
+fn text_of_client(address: IpAddr) -> Option<String> {
+    let is_link_local = matches!(address, IpAddr::V6(v6) if v6.is_unicast_link_local());
+    (!is_link_local).then(|| java_ip_address(address))
 }
 
 impl Question<'_> {
@@ -42,7 +39,11 @@ impl Question<'_> {
 
         if let Some(address) = self.host {
             let by_address = decide_with(&|acl| matches_host(acl, address));
-            let by_text = decide_with(&|acl| matches_host_as_text(acl, address));
+            let text = text_of_client(address);
+            let by_text = decide_with(&|acl| match parse_ip_address(&acl.host) {
+                Some(_) => text.as_ref() == Some(&acl.host),
+                None => matches_host(acl, address),
+            });
             let is_agreed = by_address.allows() == by_text.allows();
             return (is_agreed.then_some(by_address.allows()), by_address);
         }
@@ -75,17 +76,18 @@ impl Question<'_> {
 
     /// The first line of an answer that [`Self::decide_for_addresses`] leaves open.
     pub(super) fn why_hosts_leave_it_open(&self) -> String {
-        let explanation = self.host.map(|address| {
-            format!(
-                " Kafka 4.4.1, 3.9.3 and kraftd compare an ACL's host as an address, but older \
-                 releases as a text, such as {}.",
-                java_ip_address(address)
-            )
-        });
+        let unknown = format!("Unknown: it depends on {}.", self.open_condition());
+        let Some(address) = self.host else {
+            return unknown;
+        };
+
+        let advice = match text_of_client(address) {
+            Some(text) => format!(" Add the same ACL with the host {text}."),
+            None => String::new(),
+        };
         format!(
-            "Unknown: it depends on {}.{}",
-            self.open_condition(),
-            explanation.unwrap_or_default()
+            "{unknown} Releases before 4.4.1 and 3.9.3 ignore an ACL whose host is not written as \
+             Java prints the client's address.{advice}"
         )
     }
 }

@@ -183,7 +183,7 @@ impl Settings {
             findings
         };
         let Some(address) = Address::parse(&text) else {
-            let fix = "write [http://|https://]HOST:PORT, for example 127.0.0.1:9404";
+            let fix = "write [http://|https://]HOST:PORT, for example 127.0.0.1:9404 or [::1]:9404";
             let invalid = finding(Severity::Error, origin, "is not an address", fix);
             return Err(with_others(vec![invalid]));
         };

@@ -39,9 +39,9 @@ impl Review<'_> {
         let named = values.list("log.dir").unwrap_or_default();
 
         if values.is_set("log.dir") && !named.iter().all(has_data) {
-            let rule = "has no effect while log.dirs is set, so nothing is stored there";
-            let fix = "remove log.dir; to use its directory, stop the node, move the data there, \
-                and set log.dirs to it";
+            let rule = "has no effect while log.dirs is set, so the node does not use it";
+            let fix = "keep only log.dirs, and set it to the directory with the node's data; to \
+                use another one, stop the node and move the data first";
             self.warn("log.dir", rule, fix);
         }
     }

@@ -104,8 +104,8 @@ pub fn warn_of_hidden_ipv6(listener: &str, configured: &HostPort, bound: SocketA
     if let Some(example) = reachable.min_by_key(Ipv6Addr::is_unicast_link_local) {
         tracing::warn!(
             "{listener} has no authentication, and on 0.0.0.0 it also accepts IPv6, as a JVM does, \
-             for example at [{example}]:{}; make sure that your firewall covers IPv6, or add \
-             -D{PREFER_IPV4_STACK}=true to KAFKA_OPTS",
+             for example at [{example}]:{}; make sure that your firewall covers IPv6, or, if \
+             all nodes and clients connect by IPv4, add -D{PREFER_IPV4_STACK}=true to KAFKA_OPTS",
             bound.port()
         );
     }

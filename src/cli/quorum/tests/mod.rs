@@ -193,10 +193,10 @@ fn given_name_is_outdated_only_if_it_cannot_be_that_of_a_stopped_voter() {
         }
         Err(reason)
     };
-    for (given_sockets, is_outdated) in [
-        (&["10.0.0.9:9093"][..], true),
-        (&["10.0.0.2:9093"], false),
-        (&[], false),
+    for (given_sockets, expected) in [
+        (&["10.0.0.9:9093"][..], Some(Check::GhostRegistration)),
+        (&["10.0.0.2:9093"], None),
+        (&[], Some(Check::Unreachable)),
     ] {
         let mut survey = Survey::healthy();
         survey.0[2].view = refused_at(&["10.0.0.2:9093"]);
@@ -208,9 +208,8 @@ fn given_name_is_outdated_only_if_it_cannot_be_that_of_a_stopped_voter() {
         });
 
         let findings = compare_controllers(&Quorum::new(&survey.0), None);
-        let mut checks = findings.iter().map(|finding| finding.check);
-        let is_reported = checks.any(|check| check == Check::GhostRegistration);
-        assert_eq!(is_reported, is_outdated, "{given_sockets:?}");
+        let found = findings.iter().find(|it| it.text.contains("host9"));
+        assert_eq!(found.map(|it| it.check), expected, "{given_sockets:?}");
     }
 }
 

@@ -224,6 +224,13 @@ fn answer_is_unknown_where_kafkas_rules_for_hosts_differ() {
         let found = answer(&question, &image);
         assert_eq!(found.allowed, allowed, "{host} {client}");
         assert_eq!(found.reason.contains("release"), allowed.is_none());
+
+        // The advice ends the doubt.
+        if let Some((_, advised)) = found.reason.split_once("with the host ") {
+            let advised = advised.trim_end_matches('.');
+            add(&mut image, &["2", "*", "3", "User:*", advised, "2", "2"]);
+            assert_eq!(answer(&question, &image).allowed, Some(false), "{host}");
+        }
     }
 }
 

@@ -11,28 +11,29 @@ use crate::{Check, Finding};
 /// this process can reach the advertised addresses, and no voter has that address.
 fn is_outdated_address(quorum: &Quorum<'_>, answer: &Answer) -> bool {
     let step = answer.failure().map(|failure| failure.step);
+    let mut members = quorum.members.iter();
     matches!(step, Some(CallStep::Name | CallStep::Connect))
         && quorum.leader().is_some()
         && !quorum.is_outside_network
-        && !quorum.members.iter().any(|it| may_be_alias(answer, it))
+        && members.all(|member| is_alias(answer, member) == Some(false))
 }
 
-/// Whether the address of `answer` may be another name of a member that does not respond either.
-/// Two names are known to differ only if both have resolved.
-fn may_be_alias(answer: &Answer, member: &Controller<'_>) -> bool {
-    let (Some(own), Some(failure)) = (member.answer, answer.failure()) else {
-        return false;
+/// Whether the address of a failed query is another name of a member that does not respond either.
+/// `None` if that depends on a name that has not resolved.
+fn is_alias(answer: &Answer, member: &Controller<'_>) -> Option<bool> {
+    let Some(own) = member.answer else {
+        return Some(false);
     };
-    let Some(own_failure) = own.failure() else {
-        return false;
+    let (Some(failure), Some(own_failure)) = (answer.failure(), own.failure()) else {
+        return Some(false);
     };
 
     let have_resolved = !failure.tried.is_empty() && !own_failure.tried.is_empty();
     if have_resolved {
         let mut tried = failure.tried.iter();
-        return tried.any(|socket| own_failure.tried.contains(socket));
+        return Some(tried.any(|socket| own_failure.tried.contains(socket)));
     }
-    !answer.address.differs_from(&own.address)
+    answer.address.differs_from(&own.address).then_some(false)
 }
 
 /// Builds the finding for an outdated address in the operator's list of controllers. The cluster
@@ -54,10 +55,13 @@ fn outdated_address_finding(answer: &Answer) -> Finding {
 /// If the voter set is unknown, any of these addresses may belong to a voter.
 pub(super) fn other_address_findings(quorum: &Quorum<'_>) -> Vec<Finding> {
     let answers = quorum.answers.iter().filter(|answer| {
-        let mut member_addresses = quorum.members.iter().flat_map(|member| &member.address);
+        let is_of_member = quorum.members.iter().any(|member| {
+            member.address.as_ref() == Some(&answer.address)
+                || is_alias(answer, member) == Some(true)
+        });
         (answer.route == AnswerRoute::UserGiven
             || (quorum.voters.is_empty() && !quorum.is_outside_network))
-            && !member_addresses.any(|address| *address == answer.address)
+            && !is_of_member
     });
 
     let unreachable_finding = |text: String| {
