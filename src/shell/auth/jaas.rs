@@ -178,7 +178,7 @@ mod tests {
                 "Tea {};",
                 "no section controller.KafkaServer or KafkaServer",
             ),
-            ("K\0a\0f\0", "line 1 needs '{'"),
+            ("K\0a\0f\0", "is in UTF-16"),
         ] {
             let error = found(text, PLAIN, false).unwrap_err();
             assert!(error.contains(words) && !error.contains("Tea"), "{error}");
