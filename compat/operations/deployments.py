@@ -156,7 +156,13 @@ def kafka_units():
     client("create kept")
     assert client("produce kept a") == "0"
 
-    inside(f"systemctl stop {' '.join(units)}")
+    # The order of the signals is random. The hard one is that the brokers get theirs last.
+    controllers = " ".join(f"kafka-{node}" for node in CONTROLLERS)
+    inside(f"""systemctl stop --no-block {controllers}
+        for unit in {controllers}; do
+          timeout 60 sh -c "until grep -q Staying /var/log/$unit.log; do sleep 0.01; done"
+        done
+        systemctl stop {' '.join(units)}""")
 
     # A broker that has lost its quorum waits until systemd kills it, which fails its unit.
     for unit in units:
@@ -164,7 +170,6 @@ def kafka_units():
     for node in BROKERS:
         assert Path(f"debian/var/lib/kafka/{node}/.kafka_cleanshutdown").exists(), node
     for node in CONTROLLERS:
-        assert "Staying in the quorum" in logs[node].read_text(), node
         assert "Stopping although" not in logs[node].read_text(), node
 
 
