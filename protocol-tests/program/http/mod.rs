@@ -13,10 +13,14 @@ mod page_answers;
 mod permission;
 mod recent_changes;
 mod recurring;
+mod search;
 mod session;
 mod source;
 mod status;
+mod times;
 mod token;
+mod undo;
+mod unobserved;
 pub(super) mod views;
 
 use std::net::TcpStream;

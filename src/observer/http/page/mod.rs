@@ -12,6 +12,7 @@ mod partitions;
 mod protections;
 mod recent_changes;
 mod request;
+mod search;
 mod table;
 mod timeline;
 mod topics;
@@ -124,10 +125,6 @@ pub(super) fn respond(
         typed.with("at", metadata.provenance.offset.max(Offset::ZERO))
     };
 
-    // A text that is copied from a table has tabs between its cells.
-    let term = query.get("q").unwrap_or_default().trim();
-    let term = term.replace('\t', " ").to_lowercase();
-
     let facts = facts(metadata);
     let recent = reader.live.recent();
     let time_message = time_error.as_ref().map(|error| error.message.clone());
@@ -136,7 +133,7 @@ pub(super) fn respond(
         cluster_name,
         moment: (!is_now).then(|| time.unwrap_or(facts.seen.metadata.provenance.time)),
         rejected_time: typed.get("at").zip(time_message),
-        term,
+        term: search::term(&query),
         verdict: is_now.then(|| diagnose(&facts.seen.subject(), &facts.acceptance)),
         facts: &facts,
         image: &facts.seen.metadata.image,
@@ -189,7 +186,7 @@ fn view(page: &Page<'_>) -> Result<Html, Error> {
         },
         "quorum" if brokers.is_some() => nodes::quorum(page, Size::Full),
         "" => overview(page),
-        "search" => search(page),
+        "search" => search::results(page),
         "quorum" => html! {
             (nodes::quorum(page, Size::Full)) (protections::section(page))
             (nodes::controllers(page, Size::Fixed))
@@ -227,35 +224,6 @@ fn overview(page: &Page<'_>) -> Html {
                 (topics::list(page, Size::Preview))
             }
             (changes::feed(page, &Filter::default()))
-        }
-    }
-}
-
-fn search(page: &Page<'_>) -> Html {
-    let tables = [
-        topics::list,
-        partitions::named,
-        |page: &Page<'_>, _| deleted::list(page),
-        nodes::brokers,
-        nodes::quorum,
-        nodes::controllers,
-        lists::features,
-        lists::configs,
-        lists::quotas,
-        acls::list,
-        lists::users,
-        lists::tokens,
-        |page: &Page<'_>, size| changes::table(page, size, &Filter::ALL),
-    ];
-
-    let found = html! { @for table in tables { (table(page, Size::Matches)) } };
-    html! {
-        (found)
-        @if words::is_empty(&found) {
-            p.empty {
-                "Nothing matches “" (words::text(page.search())) "”. Deleted topics are known only "
-                "from the history. " (changes::start(page, &Filter::ALL))
-            }
         }
     }
 }

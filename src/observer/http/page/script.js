@@ -98,8 +98,11 @@ async function load() {
   [isOutdated, requestedAt] = [false, Date.now()];
   document.body.classList.toggle('loading', isNavigating);
   try {
+    // A view can keep what it was opened with, by a parameter that only its refreshes send.
+    const pinned = isNavigating ? null : $('[data-pinned]')?.dataset.pinned;
+    const search = pinned ? `${location.search}&${pinned}` : location.search;
     // Unlike `location.href`, this never has a user name, which `fetch` rejects.
-    const response = await fetch(location.origin + location.pathname + location.search, { signal });
+    const response = await fetch(location.origin + location.pathname + search, { signal });
     const fresh = new DOMParser().parseFromString(await response.text(), 'text/html');
     if (fresh.querySelector('#verdict')) show(fresh);
     // Throws if a proxy responds with its own page, such as a login.

@@ -1,0 +1,1 @@
+//! The search and the filters of the page.

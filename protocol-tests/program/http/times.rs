@@ -1,0 +1,1 @@
+//! The times that people type, on the page and in commands.

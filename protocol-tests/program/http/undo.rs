@@ -1,0 +1,1 @@
+//! The undo on the page.

@@ -1,0 +1,1 @@
+//! What the page shows of periods and facts that it has not observed.
