@@ -60,6 +60,11 @@ fn held_broker_is_skipped_only_for_a_complete_replica_and_delays_no_shutdown() {
     assert!(cluster.log_dir(FIRST).join(".kafka_cleanshutdown").exists());
     cluster.start(FIRST);
 
+    // An unclean election would not wait for a start that outlasts the broker's session.
+    cluster.job(
+        "alter",
+        &["TOPIC", "short", "unclean.leader.election.enable=false"],
+    );
     cluster.kill(SECOND);
     give_up_copy(&mut cluster, SECOND);
     for topic in ["equal", "short"] {

@@ -24,7 +24,8 @@ const PROVEN_LOSS_ADVICE: &str = "If that node is `kraftd observe`, first copy i
     from that node's log directory: see docs/guide/emergencies.md#lost-majority. To give it up, \
     with the topics that only it has, stop that node, move its __cluster_metadata-0 away, and \
     start it: see docs/recovery.md#after-a-loss. A broker in this state may not finish a \
-    controlled shutdown, so you may have to kill it.";
+    controlled shutdown, so you may have to kill it. Turn unclean elections off until it runs \
+    again, or they can erase its messages while it starts.";
 
 const DORMANT_PROOF_ADVICE: &str = "If such a node returns with its log directory, the leader \
     holds it again. A stopped broker may have that metadata too, and discards it when it starts. \
