@@ -38,6 +38,8 @@ pub(super) struct BrokerObservations {
     pub last_follower_append: Option<ObservedTimeRange>,
     /// When we last saw a follower replicate from this broker.
     pub served_follower_at: Option<Instant>,
+    /// When a follower that had fallen behind last ended a time in which this broker served none.
+    pub resumed_serving_at: Option<Instant>,
     /// The metadata image from the time at which this broker stopped applying metadata.
     image_when_stuck: Option<Box<Image>>,
     /// The high watermarks of the broker's partitions, tracked while it applies no metadata.
@@ -52,6 +54,21 @@ pub(super) struct BrokerObservations {
 }
 
 impl BrokerObservations {
+    /// Records that a follower has replicated from this broker. `was_behind` says that this
+    /// follower had stalled, or was outside of the ISR.
+    fn on_follower_served(
+        &mut self,
+        was_behind: bool,
+        thresholds: SicknessThresholds,
+        at: Instant,
+    ) {
+        let is_recent = |served_at| at.since(served_at) < thresholds.long_window_ms;
+        if was_behind && !self.served_follower_at.is_some_and(is_recent) {
+            self.resumed_serving_at = Some(at);
+        }
+        self.served_follower_at = Some(at);
+    }
+
     /// Records that a query is sent to the broker, and returns which of `listeners` it goes to.
     fn start_query<'a>(
         &mut self,
@@ -203,14 +220,18 @@ impl BrokerMonitor {
         new_isr: &[i32],
         now: Instant,
     ) {
+        let old_isr = found.state.isr();
+
         // A leader keeps only those followers in the ISR that fetch from it.
         if new_isr.len() > 1
             && let Some(leader) = image.broker(NodeId(found.state.leader()))
         {
-            self.observations_mut(leader).served_follower_at = Some(now);
+            let thresholds = self.thresholds;
+            let adds_follower = new_isr.iter().any(|id| !old_isr.contains(id));
+            self.observations_mut(leader)
+                .on_follower_served(adds_follower, thresholds, now);
         }
 
-        let old_isr = found.state.isr();
         let mut dropped = old_isr.iter().filter(|id| !new_isr.contains(id)).peekable();
         let progress = if dropped.peek().is_some() {
             self.sample.add_lagging_partition(image, found, now)
@@ -522,6 +543,12 @@ impl BrokerMonitor {
         let Some(progress) = self.sample.partitions.get_mut(&key) else {
             return;
         };
+        let was_behind = progress.replica_mut(id).is_some_and(|replica| {
+            !replica.is_in_sync
+                || replica
+                    .stall
+                    .is_some_and(|stall| stall.was_observed_again())
+        });
         let Some(append) = progress.record_log_end(id, offset, read) else {
             return;
         };
@@ -535,7 +562,7 @@ impl BrokerMonitor {
             }
         }
         if is_follower && let Some(leader) = self.brokers.get_mut(&progress.leader) {
-            leader.served_follower_at = Some(append.by);
+            leader.on_follower_served(was_behind, self.thresholds, append.by);
         }
     }
 }

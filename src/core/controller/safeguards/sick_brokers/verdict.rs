@@ -372,7 +372,20 @@ impl<'a> FollowerStallPattern<'a> {
             OtherFollowersProgress::None => self.has_served_fetch_recently(stalled.leader),
             OtherFollowersProgress::AllStall | OtherFollowersProgress::Unclear => false,
         };
-        leader_serves_others && self.is_stall_worth_reporting(stalled)
+        leader_serves_others
+            && self.is_stall_worth_reporting(stalled)
+            && self.has_had_time_to_resume(stalled)
+    }
+
+    /// Whether the stall was still observed a while after its leader began to serve again. When an
+    /// unreachable leader returns, its followers reconnect one after the other, and the last of
+    /// them is not to blame.
+    fn has_had_time_to_resume(&self, stalled: &ConfirmedStall<'_>) -> bool {
+        let leader = self.monitor.observations(stalled.leader);
+        let Some(resumed_at) = leader.and_then(|leader| leader.resumed_serving_at) else {
+            return true;
+        };
+        stalled.stall.observed_at >= Some(resumed_at.plus_ms(self.thresholds.long_window_ms))
     }
 
     /// The most serious illness that fits the broker, without regard to other brokers' diagnoses.

@@ -43,6 +43,23 @@ fn each_pattern_without_a_failed_leader_has_its_verdict() {
     }
 }
 
+/// The links to an unreachable leader return one after the other.
+#[test]
+fn follower_that_resumes_last_is_not_blamed_at_once() {
+    for (delay_s, is_blamed) in [(4, false), (20, true)] {
+        let [(_, mut cluster), ..] = Cluster::all("report");
+        cluster.faults[1] = Fault::Unreachable;
+        cluster.within(15, |_| false);
+
+        cluster.faults[1] = Fault::None;
+        cluster.faults[3] = Fault::Link;
+        cluster.within(delay_s, |_| false);
+
+        let has_verdict = cluster.verdicts.contains(&(3, Illness::Lagging));
+        assert_eq!(has_verdict, is_blamed, "{delay_s} s");
+    }
+}
+
 /// The producer writes to one partition at a time, so the two stalls follow each other. The leader
 /// itself would drop the follower only after 30 s.
 #[test]
