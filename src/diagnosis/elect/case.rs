@@ -10,7 +10,7 @@ use kraftd_core::types::damage::{Damage, damage};
 use kraftd_core::types::holes::find_veto;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::proof::is_more_complete;
-use kraftd_core::types::{NodeId, Uuid};
+use kraftd_core::types::{NodeId, NoteKind, Uuid};
 
 use super::guards::OverridableObstacle;
 use super::reorder::Reorder;
@@ -294,7 +294,9 @@ impl PartitionElection {
                 choice,
                 options,
             )?;
-            plan_reorder(rules, partition, choice, options)
+            let reorder = plan_reorder(rules, partition, choice, options)?;
+            self.check_running_comparison(subject, partition, choice)?;
+            Ok(reorder)
         });
         (self.outcome, self.reorder) = match plan {
             Ok(reorder) => (Outcome::Planned, reorder),
@@ -306,6 +308,22 @@ impl PartitionElection {
             }
             Err(obstacle) => (Outcome::Skipped(obstacle), None),
         };
+    }
+
+    /// Rejects the election of `choice` while the controller compares the logs with a worse replica
+    /// as its default. It keeps that default, whatever the order of the replicas becomes.
+    fn check_running_comparison(
+        &self,
+        subject: &Subject<'_>,
+        partition: FoundPartition<'_>,
+        choice: i32,
+    ) -> Result<(), Obstacle> {
+        let mut defaults = subject.notes(NoteKind::Comparing).map(|note| note.broker.0);
+        let worse_default = defaults.find(|id| self.damage(*id, choice).is_some());
+        match worse_default {
+            Some(id) if is_being_compared(subject, partition) => Err(Obstacle::Comparing(id)),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn log_of(&self, broker: i32) -> Option<&LogEnd> {

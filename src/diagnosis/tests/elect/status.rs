@@ -60,6 +60,25 @@ fn status_shows_the_comparisons_of_the_controller() {
     assert!(cluster.explained("t")[0].ends_with("So far, broker 2 has not answered."));
 }
 
+/// Broker 1 has returned first, and stays the default although Kafka would now elect broker 3.
+#[test]
+fn elect_waits_for_a_comparison_whose_default_has_a_worse_log() {
+    let mut scene = Scene::new();
+    scene.cluster.retarget(0, &[3, 2, 1]);
+    scene.cluster.change("t", |change| {
+        change.isr = Some(vec![2]);
+        change.eligible_leader_replicas = Some(Vec::new());
+        change.last_known_elr = Some(Vec::new());
+    });
+    scene.cluster.change_broker(2, 1, 0);
+    scene.cluster.change_broker(1, -1, 0);
+    scene.cluster.note_comparison(false);
+    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Comparing(1)));
+
+    scene.cluster.facts.quorum.broker_notes.clear();
+    assert_eq!(scene.outcome(), Outcome::Online(3));
+}
+
 #[test]
 fn missing_access_is_advice_where_a_partition_has_several_replicas() {
     for (kind, detail, cure) in [
