@@ -128,14 +128,32 @@ pub(crate) fn accepted(
     (!is_accepted).then_some("excused a refused remedy after its broker has changed")
 }
 
-pub(crate) fn elected(cases: &[PartitionElection], restored: &RestoreResult) {
-    let is_worse = cases
-        .iter()
-        .any(|it| matches!(it.outcome, Outcome::WorseElected(_)));
+/// `decided` has all records that the controller had appended when the command made its plan. No
+/// command can prevent an election among them. Returns an event to count.
+pub(crate) fn elected(
+    cases: &[PartitionElection],
+    restored: &RestoreResult,
+    decided: &Image,
+) -> Option<&'static str> {
+    let mut event = None;
+    for case in cases {
+        let Outcome::WorseElected(leader) = case.outcome else {
+            continue;
+        };
+        let topic = decided.topic_by_name(&case.partition.topic);
+        let partition = topic.and_then(|topic| topic.partition(PartitionId(case.partition.index)));
+        law!(
+            partition.is_some_and(|partition| partition.leader() == leader),
+            "elect: {case:?}"
+        );
+        event = Some("excused a worse leader that was elected before the plan");
+    }
+
     law!(
-        !is_worse && restored.changed_by_others.is_empty(),
+        restored.changed_by_others.is_empty(),
         "elect: {cases:?} with {restored:?}"
     );
+    event
 }
 
 /// `dead` are the brokers whose registered process ended before the question.

@@ -122,6 +122,9 @@ impl World {
                     .unwrap_or_else(|| case(None))
             }))
         });
+        let leader = self.hosts[self.leader_now()].raft().expect("a leader");
+        let appended_end = leader.log_end();
+
         let (then, mut restored) = (self.laws.images.newest().clone(), RestoreResult::default());
         execute(
             &mut Command {
@@ -134,7 +137,13 @@ impl World {
             &mut restored,
         )
         .expect("no request fails");
-        advice_followed::elected(&cases, &restored);
+
+        let images = &self.laws.images;
+        let decided = images.at(appended_end.min(images.end()));
+        if let Some(event) = advice_followed::elected(&cases, &restored, decided) {
+            self.count(event);
+        }
+
         // The command names this remedy itself.
         let is_demoted =
             |it: &PartitionElection| matches!(it.outcome, Outcome::Skipped(Obstacle::Demoted(_)));
