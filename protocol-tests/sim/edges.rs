@@ -27,6 +27,7 @@ pub(crate) enum Edge {
     HeldBrokers,
     LateElr,
     Backlogs,
+    BestReplica,
     RepeatedRegistration,
     DoubtedSnapshot,
     FarHungLeader,
@@ -177,6 +178,9 @@ impl Edge {
             Self::HeldBrokers => "a held broker is skipped, delays nobody and loses no message",
             Self::LateElr => "enabling ELR strands no partition that is offline",
             Self::Backlogs => "a backlog pauses only the wait for a running broker",
+            Self::BestReplica => {
+                "elect makes the best replica the leader, also without a comparison"
+            }
             Self::DoubtedSnapshot => "a voter that doubts its snapshot keeps its vote",
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
@@ -225,6 +229,7 @@ impl Edge {
                 | Self::HeldBrokers
                 | Self::LateElr
                 | Self::Backlogs
+                | Self::BestReplica
                 | Self::AfterUncleanElection
                 | Self::Comparison(_)
                 | Self::Ward(_)

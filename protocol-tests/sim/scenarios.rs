@@ -275,7 +275,7 @@ impl Scenario {
             .chain([Self::Edge(Edge::UntestedAddresses)])
             .chain([Edge::HeldBrokers, Edge::LateElr].map(Self::Edge))
             .chain([Self::RestoreBesideJava, Self::SecretiveVoter])
-            .chain([Self::Edge(Edge::Backlogs)])
+            .chain([Edge::Backlogs, Edge::BestReplica].map(Self::Edge))
     }
 
     /// The scenarios that a seed can select. Those of failover limit usual times, not all.

@@ -41,6 +41,7 @@ impl World {
             Edge::HeldBrokers => self.hold_brokers(),
             Edge::LateElr => self.enable_elr_while_offline(),
             Edge::Backlogs => self.wait_during_backlogs(),
+            Edge::BestReplica => self.elect_the_best_replica(),
             Edge::DoubtedSnapshot => self.crash_with_a_doubted_snapshot(),
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),

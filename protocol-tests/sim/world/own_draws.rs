@@ -111,7 +111,7 @@ impl Queries {
                     | Edge::LateElr
                     | Edge::Backlogs,
                 )) => 500,
-                Kind::Script(Scenario::Edge(Edge::AfterUncleanElection)) => 0,
+                Kind::Script(Scenario::Edge(Edge::AfterUncleanElection | Edge::BestReplica)) => 0,
                 _ if config.is_ward => pick(&mut rng, &[0, 1_000, 1_000]),
                 _ => pick(&mut rng, &[0, 300, 1_000, 2_500, 5_000]),
             },

@@ -17,6 +17,7 @@ use kraftd_diagnosis::remedies::Action;
 use crate::brokers::FIRST;
 use crate::clients::remedies;
 use crate::laws::advice_followed;
+use crate::shared::requests::SPARED;
 use crate::world::World;
 
 struct Command<'a> {
@@ -86,6 +87,34 @@ impl World {
             queries = next_queries(found, |id| answers.get(&id)?.as_ref().ok()?.as_ref().ok());
         }
         answers
+    }
+
+    /// The only replica in sync is dead, and Kafka would elect the shorter of the other two logs.
+    pub(in crate::world) fn elect_the_best_replica(&mut self) {
+        self.begin_watching();
+        self.set_min_isr("1");
+
+        let [leader, stale, best] = self.order();
+        self.shut_down(stale);
+        let messages = self.acknowledge_more(leader);
+        self.shut_down(best);
+        self.crash_in_turn(&[leader]);
+
+        self.start_in_turn(&[stale, best]);
+        self.until_cluster("open ports", |world| {
+            [stale, best]
+                .iter()
+                .all(|at| world.brokers[*at].has_open_ports())
+        });
+
+        let partition = PartitionName {
+            topic: SPARED.into(),
+            index: 0,
+        };
+        let action = Action::ElectUnclean(partition, self.brokers[best].id);
+        self.run_elect(&action, SPARED, false);
+        self.until_leading(best);
+        self.until_all_kept(best, &messages);
     }
 
     pub(super) fn run_elect(&mut self, action: &Action, topic: &str, allows_unanswered: bool) {
