@@ -347,7 +347,7 @@ test('a refresh and a question', async (t) => {
 
   await t.test('a rejected time leaves the page live', async () => {
     await visit('');
-    for (const [time, error] of [['2020-01-01', 'before'], ['99999999', 'ends'], ['3:26', 'neither']]) {
+    for (const [time, error] of [['2020-01-01', 'before'], ['99999999', 'ends'], ['3:66', 'neither']]) {
       await page.fill('#at', time);
       await page.press('#at', 'Enter');
       await sees('body:not(.loading) #at-error', error);
@@ -356,7 +356,7 @@ test('a refresh and a question', async (t) => {
     await node.createTopic('after-the-typo', 1);
     await sees('.feed li', 'after-the-typo created');
     await sees('#at-error', 'neither');
-    assert.equal(await page.inputValue('#at'), '3:26');
+    assert.equal(await page.inputValue('#at'), '3:66');
     await inspect(page, 'rejected-time', false);
   });
 

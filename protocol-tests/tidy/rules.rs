@@ -104,7 +104,7 @@ shell/net/oauth/ shell/net/tls/ runtime/security.rs runtime/client.rs | validity
 runtime/client_reload.rs | validity periods
 shell/server/login.rs shell/client/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
-observer/source/past.rs cli/history.rs cli/collect/mod.rs | ages of records
+observer/source/point.rs cli/history.rs cli/collect/mod.rs | ages of records
 cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
 ";
 

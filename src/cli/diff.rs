@@ -35,7 +35,7 @@ pub(super) struct DiffArgs {
     other: Option<PathBuf>,
     /// Compare from the state after this offset, time, date or age (90s, 5m, 1h, 2d). A time before
     /// the start of the log selects the oldest state.
-    #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_at)]
+    #[arg(long, value_name = "OFFSET|TIME", value_parser = past::parse_from)]
     #[arg(conflicts_with = "other", allow_hyphen_values = true)]
     from: Option<At>,
     /// Compare up to the state after this offset or time. The default is the newest state.

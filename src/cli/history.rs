@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Args;
@@ -20,12 +21,13 @@ use super::past::{self, At, Past};
 use super::progress::Progress;
 use super::remote::Remote;
 use super::{network, report};
-use crate::observer::clients::brokers;
+use crate::observer::clients::brokers::{self, Brokers};
 use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
 use crate::observer::history::feed::Event;
 use crate::observer::history::filter::{Filter, KINDS};
 use crate::observer::history::principal::PrincipalSearch;
 use crate::observer::history::undo;
+use crate::observer::source::broker_defaults::topic_defaults;
 use crate::observer::source::events::{self, History, Span};
 use crate::observer::source::origin::Origin;
 use crate::runtime::Client;
@@ -63,7 +65,7 @@ pub(super) struct HistoryArgs {
     #[arg(long, value_name = "TYPE:NAME", value_parser = parse_principal)]
     principal: Option<Principal>,
     /// Start at this offset, UTC time, date or age, such as 1510, 21:55, 2026-01-31 or 2h.
-    #[arg(long, value_name = "POINT", value_parser = past::parse_at)]
+    #[arg(long, value_name = "POINT", value_parser = past::parse_since)]
     #[arg(allow_hyphen_values = true)]
     since: Option<At>,
     /// End at this point, written as for --since. The output includes both ends, such as
@@ -135,7 +137,7 @@ fn reported_defaults(
     end: &Past,
 ) -> anyhow::Result<ReportedDefaults> {
     if let Some(brokers) = remote.brokers()? {
-        let query = async |client: &Client| brokers.topic_defaults(&client.settings).await;
+        let query = async |client: &Client| defaults_of(&brokers, client).await;
         return Ok(network::with_client(remote.broker_client()?, None, query)?);
     }
     if origin.committed().is_none() || remote.names_brokers() {
@@ -153,9 +155,15 @@ fn reported_defaults(
         if end.cluster.as_ref() != Some(&brokers.cluster_id) {
             return None;
         }
-        Some(brokers.topic_defaults(&client.settings).await)
+        Some(defaults_of(&brokers, client).await)
     };
     Ok(network::with_client(client, None, query)?.unwrap_or_default())
+}
+
+async fn defaults_of(brokers: &Brokers, client: &Client) -> ReportedDefaults {
+    // Each request has the client's timeout, which is limit enough for a command.
+    let (pool, targets) = brokers.pool(&client.settings);
+    topic_defaults(&pool, &targets, Duration::MAX).await
 }
 
 /// A few registered addresses of running brokers that need no credentials.

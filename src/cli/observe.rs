@@ -12,7 +12,8 @@ use super::ignore::IgnoreArgs;
 use super::remote::{self, Remote};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
-use crate::observer::source::past::{At, parse_after};
+use crate::observer::source::past::At;
+use crate::observer::source::point::parse_after;
 use crate::runtime::observer::{Entrance, Follow, Observer};
 use crate::runtime::{self, ClientOptions};
 

@@ -8,13 +8,16 @@ use super::progress::phase;
 use super::report;
 use crate::observer::history::diff::Changes;
 use crate::observer::source::origin::Origin;
-pub(super) use crate::observer::source::past::{At, Past, parse_at, parse_until};
+pub(super) use crate::observer::source::past::{At, Past};
+pub(super) use crate::observer::source::point::{parse_at, parse_from, parse_since, parse_until};
 
 /// The exit code of a command that has written the readable part of its source.
 const PARTIAL_COPY: u8 = 2;
 
 /// Loads the image at `at`, by default the newest one, and shows the progress.
 pub(super) fn load(origin: &Origin, at: Option<At>) -> Result<Past, Failure> {
+    // A cluster's newest state is its committed one, which the default selects.
+    let at = at.filter(|at| *at != At::NEWEST);
     origin.load(at, &mut phase("Reading"))
 }
 

@@ -197,7 +197,7 @@ fn changes_resume_and_their_offsets_lead_to_earlier_states() {
         r#""change":"added","type":"topic","path":"topics/byName/second""#,
     );
     client
-        .get("/api/v1/image/topics/byName?at=2200-01-01")
+        .get("/api/v1/image/topics/byName?at=now")
         .assert(200, "second");
     let page = client.get(&format!("/?at={offset}"));
     page.assert(200, ">first<");

@@ -337,7 +337,7 @@ fn time_outside_the_log_is_an_error_beside_its_field() {
         ),
         ("2020-01-01", 404, "That is before this node's log."),
         ("99999999", 404, "The log ends at offset "),
-        ("3:26", 400, "Invalid 'at': neither an offset nor a time"),
+        ("3:66", 400, "Invalid 'at': neither an offset nor a time"),
     ] {
         let page = client.get(&format!("/?view=topics&at={time}"));
         page.assert(status, &format!(r#"id="at-error" role="alert">{reason}"#));

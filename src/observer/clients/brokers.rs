@@ -17,7 +17,6 @@ use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
 use kraftd_diagnosis::facts::meter::add_slow_responses;
 use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::DiskSpace;
-use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_shell::client::PeerSettings;
 use kraftd_shell::client::brokers::{PARALLEL_QUERIES_MAX, Pool, Target};
 use kraftd_shell::client::peer::{Connection, PeerError, explain_broker};
@@ -270,24 +269,9 @@ impl Brokers {
         results.into_iter().collect()
     }
 
-    /// The defaults for topics, of the brokers that report them.
-    pub(crate) async fn topic_defaults(&self, settings: &PeerSettings) -> ReportedDefaults {
-        let (pool, targets) = pool_for(settings, &self.cluster_id, &self.addresses);
-        let answers = pool.at_each(&targets, |pool, to| async move {
-            let effective_configs = Question {
-                with_synonyms: false,
-                ..Question::BROKER
-            };
-            pool.describe(&to, &effective_configs).await
-        });
-
-        let mut defaults = ReportedDefaults::default();
-        for (id, answer) in answers.await {
-            if let (Ok(effective), Some(Ok(with_synonyms))) = (answer, self.settings.get(&id)) {
-                defaults.add(id, &effective.broker, with_synonyms);
-            }
-        }
-        defaults
+    /// Creates a pool for one round of queries, and the targets for all these brokers.
+    pub(crate) fn pool(&self, settings: &PeerSettings) -> (Arc<Pool>, Vec<Target>) {
+        pool_for(settings, &self.cluster_id, &self.addresses)
     }
 
     /// Queries the disk space of the brokers. Also returns a warning if a broker does not report
@@ -300,7 +284,7 @@ impl Brokers {
     ) -> (DiskSpace, Option<String>) {
         let mut space = DiskSpace::default();
         let mut failures = BTreeMap::new();
-        let (pool, targets) = pool_for(settings, &self.cluster_id, &self.addresses);
+        let (pool, targets) = self.pool(settings);
         let query = |pool: Arc<Pool>, to| async move { pool.directories(&to, true).await };
 
         // A response names every replica of its broker, so only those of one batch are in memory.

@@ -17,6 +17,7 @@
 //! | find the changes that can break clients, during a replay | `scanner.rs` | `scan` |
 //! | leave out the configs that cannot affect clients | `filter.rs` | `is_bookkeeping` |
 //! | build the commands that take changes back | `undo/mod.rs` | `steps` |
+//! | tell which of these commands are done | `undo/checklist.rs` | `progress` |
 
 pub mod causes;
 pub mod change;

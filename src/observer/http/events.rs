@@ -140,7 +140,7 @@ mod tests {
         assert!(!live.recent().has_subscribers());
         let mut body = changes(
             Arc::clone(&live),
-            crate::observer::source::past::parse_after("2").ok(),
+            crate::observer::source::point::parse_after("2").ok(),
         )
         .into_body();
         for chunk in [

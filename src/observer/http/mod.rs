@@ -17,6 +17,7 @@ mod facts;
 mod guesses;
 mod listener;
 mod metrics;
+mod opened_undos;
 mod page;
 mod permission;
 mod probe;

@@ -15,17 +15,25 @@ const VALUE_BYTES_MAX: usize = 2_048;
 pub(super) struct Query(BTreeMap<String, String>);
 
 impl Query {
-    /// Parses a query string. Rejects names other than `known`: a misspelled `at` must not return
-    /// the current state.
+    /// Parses a query string of the API. Rejects names other than `known`: a misspelled `at` must
+    /// not give a program the current state.
     pub(super) fn parse(text: Option<&str>, known: &[&str]) -> Result<Self, Error> {
+        let mut pairs = form_urlencoded::parse(text.unwrap_or_default().as_bytes());
+        if let Some((name, _)) = pairs.find(|(name, _)| !known.contains(&&**name)) {
+            let name = quote(&name);
+            let known = known.join(", ");
+            let message = format!("Unknown parameter '{name}'; this route accepts [{known}].");
+            return Err(Error::invalid(message));
+        }
+        Self::parse_known(text, known)
+    }
+
+    /// Parses a query string of the page. Ignores names other than `known`, because chats and mail
+    /// programs add their own to a link, such as `utm_source`.
+    pub(super) fn parse_known(text: Option<&str>, known: &[&str]) -> Result<Self, Error> {
         let mut query = Self::default();
-        for (name, value) in form_urlencoded::parse(text.unwrap_or_default().as_bytes()) {
-            if !known.contains(&&*name) {
-                let name = quote(&name);
-                let known = known.join(", ");
-                let message = format!("Unknown parameter '{name}'; this route accepts [{known}].");
-                return Err(Error::invalid(message));
-            }
+        let pairs = form_urlencoded::parse(text.unwrap_or_default().as_bytes());
+        for (name, value) in pairs.filter(|(name, _)| known.contains(&&**name)) {
             if value.len() > VALUE_BYTES_MAX {
                 let message = format!("'{name}' is longer than {VALUE_BYTES_MAX} bytes.");
                 return Err(Error::invalid(message));

@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
+use super::opened_undos::OpenedUndos;
 use super::response::Error;
 use crate::observer::history::causes::Line;
 use crate::observer::history::diff::Changes;
@@ -93,6 +94,7 @@ pub(super) struct Reader {
     /// Extends the history to the log from before the node's start.
     pub(super) older_history: OnDemand,
     pub(super) topic_histories: TopicHistories,
+    pub(super) opened_undos: OpenedUndos,
     /// The earlier state that was used last, and when.
     past: Mutex<Option<(At, Metadata, Instant)>>,
     recurrences: Mutex<Recurrences>,
@@ -136,6 +138,7 @@ impl Reader {
             follower: Mutex::new(follower),
             older_history,
             topic_histories: TopicHistories::default(),
+            opened_undos: OpenedUndos::default(),
             past: Mutex::default(),
             recurrences: Mutex::default(),
         }
@@ -231,7 +234,7 @@ impl Reader {
 
     /// The metadata at an offset or time; the current one for `None`. Blocks during the replay.
     pub(super) fn at(&self, at: Option<At>) -> Result<Metadata, Error> {
-        let Some(at) = at else {
+        let Some(at) = at.filter(|at| *at != At::NEWEST) else {
             return Ok(self.now());
         };
 

@@ -29,7 +29,7 @@ use super::settings::{LISTENER, Level};
 use super::token::TOKEN_PARAMETER;
 use super::workers::Workers;
 use super::{api, can_stop, document, events, exporter_paths, metrics, page, permission};
-use crate::observer::source::past::{parse_after, parse_at};
+use crate::observer::source::point::{parse_after, parse_at, parse_from};
 use crate::observer::tree::json;
 
 /// The maximum length of a selector. The search for similar names takes time for each of its bytes.
@@ -198,7 +198,7 @@ impl Service {
     fn redeem_link(&self, request: &Parts) -> Option<Result<Response, Error>> {
         let token = self.access.token.as_ref()?;
         let known = [&page::PARAMETERS[..], &[TOKEN_PARAMETER]].concat();
-        let query = Query::parse(request.uri.query(), &known).ok()?;
+        let query = Query::parse_known(request.uri.query(), &known).ok()?;
         if !token.matches(query.get(TOKEN_PARAMETER)?.as_bytes()) {
             return Some(Err(self.access.unauthorized()));
         }
@@ -296,7 +296,7 @@ impl Service {
         if reader.live.status().log_end == Offset::ZERO && self.obstacle.load().is_some() {
             return Err(Error::unavailable(self.why_starting(request)));
         }
-        let query = Query::parse(request.uri.query(), &page::PARAMETERS)?;
+        let query = Query::parse_known(request.uri.query(), &page::PARAMETERS)?;
 
         // What is not read in time appears with a later refresh.
         let wait = if reader.is_large() {
@@ -312,7 +312,11 @@ impl Service {
             None => None,
         };
 
-        let workers = query.get("at").map_or(&self.pages, |_| &self.replays);
+        let workers = if page::is_slow(&reader, &query) {
+            &self.replays
+        } else {
+            &self.pages
+        };
         let name = self.access.settings.cluster_name.clone();
         let facts = self.facts(&reader);
         let work = move || page::respond(&reader, name.as_deref(), &query, stop_answer, facts);
@@ -434,7 +438,7 @@ impl Service {
     }
 
     async fn diff(&self, reader: Arc<Reader>, query: &Query) -> Result<Response, Error> {
-        let from = query.read("from", parse_at)?;
+        let from = query.read("from", parse_from)?;
         let to = query.read("to", parse_at)?;
         from.ok_or_else(|| Error::invalid("'from' is missing: give an offset or a time."))?;
 

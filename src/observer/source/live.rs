@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -26,6 +26,7 @@ use kraftd_diagnosis::facts::source::NamedSource;
 use kraftd_diagnosis::facts::source::Source;
 use kraftd_diagnosis::health::LastApplied;
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
+use kraftd_shell::client::brokers::Pool;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -68,6 +69,7 @@ pub struct Live {
     sampled: ArcSwap<Fact<Sampled>>,
     min_isr: ArcSwapOption<usize>,
     measured: ArcSwapOption<Measured>,
+    broker_pool: ArcSwap<Weak<Pool>>,
     report: ArcSwap<NodeReport>,
     credentials: ArcSwap<CredentialReport>,
     voters: Refreshed<BTreeMap<NodeId, VoterQueryResult>>,
@@ -99,6 +101,7 @@ impl Live {
             sampled: ArcSwap::default(),
             min_isr: ArcSwapOption::empty(),
             measured: ArcSwapOption::empty(),
+            broker_pool: ArcSwap::default(),
             report: ArcSwap::default(),
             credentials: ArcSwap::default(),
             voters: Refreshed::default(),
@@ -172,6 +175,15 @@ impl Live {
     pub fn log_offset(&self, published: &PublishedState) -> Option<Offset> {
         let is_of_log = self.source.get().broker_view().is_none();
         is_of_log.then(|| published.end.prev())
+    }
+
+    pub fn set_broker_pool(&self, pool: &Arc<Pool>) {
+        self.broker_pool.store(Arc::new(Arc::downgrade(pool)));
+    }
+
+    /// The meter's connections to the brokers; `None` while this node does not query them.
+    pub fn broker_pool(&self) -> Option<Arc<Pool>> {
+        self.broker_pool.load().upgrade()
     }
 
     pub fn set_measured(&self, brokers: Brokers, report: Bytes) {

@@ -7,6 +7,7 @@
 //! | job | file | function |
 //! |---|---|---|
 //! | read a directory, a backup or a cluster's copy alike | `origin.rs` | `load` |
+//! | read an offset or a time that a user has typed | `point.rs` | `parse_at` |
 //! | replay up to an offset or a time | `past.rs` | `load` |
 //! | read the events of the whole log | `events.rs` | `read` |
 //! | find since when brokers and partitions have their state | `timeline.rs` | `read` |
@@ -31,8 +32,10 @@
 //! |---|---|---|
 //! | hand all that was found to the diagnosis | `observation.rs` | `subject` |
 //! | select the recent changes that `status` shows | `client_changes.rs` | `select` |
+//! | get the brokers' defaults for an undo | `broker_defaults.rs` | `topic_defaults` |
 
 pub mod activity;
+pub mod broker_defaults;
 pub mod client_changes;
 pub mod events;
 pub mod follower;
@@ -42,6 +45,7 @@ pub mod observation;
 pub mod on_demand;
 pub mod origin;
 pub mod past;
+pub mod point;
 pub mod recent;
 pub mod refreshed;
 pub mod rehearsal;

@@ -2,12 +2,10 @@
 
 use std::path::Path;
 
-use jiff::civil;
-use jiff::tz::TimeZone;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{OnFault, Replayer};
-use kraftd_core::types::format::{UNITS, clock, number};
+use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::Timeline;
 use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
@@ -32,130 +30,6 @@ pub struct At(pub Target);
 impl At {
     /// The point after all records.
     pub const NEWEST: Self = Self(Target::Newest);
-}
-
-/// Numbers from here on are milliseconds since 1970 (this one is in 2001). No log has so many
-/// records.
-const FIRST_MS: i64 = 1_000_000_000_000;
-
-/// The start of the year 10000, in milliseconds since 1970.
-const END_MS: i64 = 253_402_300_800_000;
-const DAY_MS: i64 = 86_400_000;
-
-/// Why a text is no point in time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ParseAtError {
-    #[error("offsets begin at 0")]
-    Negative,
-    #[error("too large for an offset or a time")]
-    TooLarge,
-    #[error(
-        "neither an offset nor a time such as 2026-01-31T12:00:00Z, 2026-01-31 or 12:00, nor an \
-         age such as 90s, 5m, 1h or 2d"
-    )]
-    UnknownFormat,
-}
-
-/// Parses a point in time: an offset (also `1,510`), milliseconds since 1970, an ISO-8601 time or
-/// date (UTC without a zone), a time within the last day (`21:55`), or an age (`90s`, `2d`).
-pub fn parse_at(text: &str) -> Result<At, ParseAtError> {
-    parse(text, Timestamp(jiff::Timestamp::now().as_millisecond()))
-}
-
-/// Parses the point after which changes are wanted. It accepts the formats of [`parse_at`], and -1
-/// for the point before the first record.
-pub fn parse_after(text: &str) -> Result<At, ParseAtError> {
-    match text {
-        "-1" => Ok(At(Target::Offset(Offset(-1)))),
-        _ => parse_at(text),
-    }
-}
-
-/// Parses the inclusive end of a span, in the formats of [`parse_at`]. A date or a time stands for
-/// its last millisecond, so that `--until 2026-01-31` includes that day, and `--until 21:55` that
-/// minute.
-pub fn parse_until(text: &str) -> Result<At, ParseAtError> {
-    match parse_at(text)? {
-        At(Target::Time(start)) => {
-            let last = start.0 + written_unit_ms(text) - 1;
-            Ok(At(Target::Time(Timestamp(last))))
-        }
-        other => Ok(other),
-    }
-}
-
-/// The smallest unit that the valid time `text` names, in milliseconds.
-fn written_unit_ms(text: &str) -> i64 {
-    let text = text.trim_end_matches(" UTC");
-    if parse_age(text).is_some() || !text.contains(['-', ':']) {
-        return 1;
-    }
-
-    let time_of_day = match text.split_once(['T', 't', ' ']) {
-        Some((_, time_of_day)) => time_of_day,
-        None if text.contains(':') => text,
-        None => return DAY_MS,
-    };
-    let without_zone = time_of_day.split(['Z', 'z', '+', '-', '[']).next();
-    let characters = without_zone.unwrap_or_default().chars();
-    match characters.filter(char::is_ascii_digit).count() {
-        2 => 3_600_000,
-        4 => 60_000,
-        6 => 1_000,
-        _ => 1,
-    }
-}
-
-fn parse(text: &str, now: Timestamp) -> Result<At, ParseAtError> {
-    let digits = text.replace(',', "").parse::<i64>().ok();
-    if let Some(value) = digits.filter(|value| !text.contains(',') || number(value) == text) {
-        return match value {
-            ..0 => Err(ParseAtError::Negative),
-            END_MS.. => Err(ParseAtError::TooLarge),
-            FIRST_MS.. => Ok(At(Target::Time(Timestamp(value)))),
-            _ => Ok(At(Target::Offset(Offset(value)))),
-        };
-    }
-
-    let time = parse_age(text).map(|ms| now.0.saturating_sub(ms).max(0));
-    match time.or_else(|| parse_time(text.trim_end_matches(" UTC"), now)) {
-        Some(ms) => Ok(At(Target::Time(Timestamp(ms)))),
-        None => Err(ParseAtError::UnknownFormat),
-    }
-}
-
-/// Parses an age such as `90s` into milliseconds.
-fn parse_age(text: &str) -> Option<i64> {
-    let text = text.strip_prefix('-').unwrap_or(text);
-    let (count, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-    let unit = if unit == "m" {
-        "min"
-    } else {
-        unit.trim_start()
-    };
-    let (ms, _) = UNITS.iter().find(|(_, name)| *name == unit)?;
-    count.parse::<i64>().ok()?.checked_mul(ms.cast_signed())
-}
-
-fn parse_time(text: &str, now: Timestamp) -> Option<i64> {
-    if let Ok(time) = text.parse::<jiff::Timestamp>() {
-        return Some(time.as_millisecond());
-    }
-
-    let utc = |text: &str| {
-        let local: civil::DateTime = text.parse().ok()?;
-        let zoned = local.to_zoned_datetime(TimeZone::UTC).ok()?;
-        Some(zoned.timestamp().as_millisecond())
-    };
-
-    utc(text).or_else(|| {
-        let is_time_of_day = text.contains(':') && !text.contains(['+', '-']);
-        if !is_time_of_day {
-            return None;
-        }
-        let of_day = utc(&format!("1970-01-01T{text}"))?;
-        Some(now.0 - (now.0 - of_day).rem_euclid(DAY_MS))
-    })
 }
 
 /// Where the history of a source begins: its log has every record from here on.
@@ -584,17 +458,13 @@ mod tests {
     const LOG: &str = "00000000000000000000.log";
 
     /// Whether a changed copy of the log lacks records at `at`, and the last offset of the image.
-    fn lacking(change: impl FnOnce(&mut Vec<u8>), at: &str) -> (bool, i64) {
+    fn lacking(change: impl FnOnce(&mut Vec<u8>), at: Target) -> (bool, i64) {
         let dir = tempfile::tempdir().unwrap();
         let from = Path::new(env!("CARGO_MANIFEST_DIR")).join(FIXTURE);
         let mut bytes = std::fs::read(from.join(LOG)).unwrap();
         change(&mut bytes);
         std::fs::write(dir.path().join(LOG), bytes).unwrap();
-        let at = match at {
-            "" => At::NEWEST,
-            at => parse_at(at).unwrap(),
-        };
-        let past = load(dir.path(), at, &mut |_, _| ()).unwrap();
+        let past = load(dir.path(), At(at), &mut |_, _| ()).unwrap();
         (past.lacks_records, past.provenance.offset.0)
     }
 
@@ -604,11 +474,14 @@ mod tests {
             bytes.pop();
         };
         let rot = |bytes: &mut Vec<u8>| bytes[250] ^= 1;
-        assert_eq!(lacking(|_| (), ""), (false, 325));
-        assert!(!lacking(cut, "").0);
-        assert_eq!(lacking(rot, ""), (true, 2));
-        assert_eq!(lacking(rot, "1795972657171"), (true, 2));
-        assert_eq!(lacking(rot, "2"), (false, 2));
+        assert_eq!(lacking(|_| (), Target::Newest), (false, 325));
+        assert!(!lacking(cut, Target::Newest).0);
+        assert_eq!(lacking(rot, Target::Newest), (true, 2));
+        assert_eq!(
+            lacking(rot, Target::Time(Timestamp(1_795_972_657_171))),
+            (true, 2)
+        );
+        assert_eq!(lacking(rot, Target::Offset(Offset(2))), (false, 2));
     }
 
     #[test]
@@ -630,70 +503,6 @@ mod tests {
             assert_eq!(past.lacks_records, lacks, "{offset}");
             let is_noted = past.notes.iter().any(|note| note.contains("are missing"));
             assert_eq!(is_noted, lacks, "{:?}", past.notes);
-        }
-    }
-
-    #[test]
-    fn until_includes_the_whole_unit_that_is_written() {
-        let ms = |at: Result<At, ParseAtError>| match at.unwrap().0 {
-            Target::Time(time) => time.0,
-            other => panic!("{other:?}"),
-        };
-        for (text, unit_ms) in [
-            ("2026-01-31", DAY_MS),
-            ("2026-01-31T12", 3_600_000),
-            ("2026-01-31 12:00", 60_000),
-            ("2026-01-31T12:00+01:00", 60_000),
-            ("2026-01-31T12:00:00Z", 1_000),
-            ("2026-01-31 12:00:00 UTC", 1_000),
-            ("2026-01-31T12:00:00.250Z", 1),
-            ("1769860800000", 1),
-        ] {
-            assert_eq!(
-                ms(parse_until(text)),
-                ms(parse_at(text)) + unit_ms - 1,
-                "{text}"
-            );
-        }
-        assert_eq!(written_unit_ms("21:55"), 60_000);
-        assert_eq!(written_unit_ms("-5m"), 1);
-        assert_eq!(parse_until("1,510"), parse_at("1510"));
-    }
-
-    #[test]
-    fn offsets_and_times_are_parsed() {
-        let offset = |number| Ok(At(Target::Offset(Offset(number))));
-        let time = |ms| Ok(At(Target::Time(Timestamp(ms))));
-        assert_eq!(parse_at("0"), offset(0));
-        assert_eq!(parse_at("999999999999"), offset(999_999_999_999));
-        assert_eq!(parse_at("1769860800000"), time(1_769_860_800_000));
-        for text in [
-            "2026-01-31T12:00:00Z",
-            "2026-01-31T13:00:00+01:00",
-            "2026-01-31T12:00:00",
-            "2026-01-31 12:00",
-        ] {
-            assert_eq!(parse_at(text), time(1_769_860_800_000), "{text}");
-        }
-        assert_eq!(parse_at("2026-01-31"), time(1_769_817_600_000));
-        assert_eq!(parse_at("1,510"), offset(1_510));
-        let noon = 1_769_860_800_000;
-        for (text, seconds) in [
-            ("90s", 90),
-            ("5m", 300),
-            ("-5m", 300),
-            ("5 min", 300),
-            ("1h", 3_600),
-            ("2d", 172_800),
-            ("11:59:30 UTC", 30),
-            ("13:00", 23 * 3_600),
-        ] {
-            let parsed = parse(text, Timestamp(noon));
-            assert_eq!(parsed, time(noon - seconds * 1_000), "{text}");
-        }
-        let huge = "999999999999999d";
-        for bad in ["", "-1", "x", "12.5", "2026-13-01", "1,5", "h", "1y", huge] {
-            assert!(parse_at(bad).is_err(), "{bad}");
         }
     }
 }

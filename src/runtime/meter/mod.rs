@@ -204,7 +204,9 @@ impl Duty {
                     has_tls: self.settings.protocol().has_tls(),
                     ..MeterOptions::default()
                 };
-                Measurement::new(Meter::new(plan, BTreeSet::new()), self.pool(&live))
+                let pool = self.pool(&live);
+                live.set_broker_pool(&pool);
+                Measurement::new(Meter::new(plan, BTreeSet::new()), pool)
             });
 
             let metadata = || {

@@ -43,7 +43,7 @@ const APIS: [(ApiKey, i16); 11] = [
 
 /// What is true of a broker.
 #[derive(Clone)]
-pub(super) struct Broker {
+pub(in crate::program) struct Broker {
     pub id: i32,
     pub port: u16,
     pub advertised_port: u16,
@@ -73,7 +73,7 @@ pub(super) struct Broker {
 }
 
 impl Broker {
-    pub(super) fn new(id: i32, file: &[&'static str]) -> Self {
+    pub(in crate::program) fn new(id: i32, file: &[&'static str]) -> Self {
         let port = free_port();
         Self {
             id,
@@ -96,7 +96,7 @@ impl Broker {
 }
 
 /// The brokers of one cluster, which run until this value is dropped.
-pub(super) struct Brokers {
+pub(in crate::program) struct Brokers {
     shared: Arc<Shared>,
     followers: Vec<thread::JoinHandle<()>>,
 }
@@ -118,7 +118,7 @@ struct Shared {
 
 impl Brokers {
     /// Returns once all have been active.
-    pub(super) fn start(brokers: &[Broker], leader: u16) -> Self {
+    pub(in crate::program) fn start(brokers: &[Broker], leader: u16) -> Self {
         let shared = Arc::new(Shared::new(CLUSTER, brokers, leader));
         let followers = Vec::from_iter(brokers.iter().cloned().map(|broker| {
             let listener = TcpListener::bind((HOST, broker.port)).unwrap();

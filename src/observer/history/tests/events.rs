@@ -228,7 +228,7 @@ fn secrets_and_later_changes_are_named_and_get_no_command() {
     let expected = [
         "Cannot be restored: Kafka's tools cannot express this name.",
         "Not undone: it has changed again since; it is now 2.5.",
-        "Not undone: it has changed again since; the ACL was added.",
+        "Already undone: the ACL was added again.",
         "Cannot be restored: the value is a secret.",
     ];
     assert_eq!(undone(1..=1, &batches), expected);

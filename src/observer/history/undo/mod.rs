@@ -1,6 +1,7 @@
 //! The remedies that take changes back. Nothing here runs them.
 
 mod access;
+mod checklist;
 mod interim;
 mod last_acl;
 mod net;
@@ -22,8 +23,9 @@ use kraftd_core::types::{NodeId, Uuid, quote};
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain_config_value};
 
+pub use self::checklist::{Checklist, ListedStep, Progress};
 use self::not_undone::NotUndone;
-pub use self::step::Step;
+pub use self::step::{Command, Step};
 use crate::observer::history::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
 use crate::observer::history::feed::Event;
 
@@ -189,7 +191,7 @@ impl<'e> State<'_, 'e> {
         };
 
         outcome.unwrap_or_else(|reason| {
-            notes.push(format!("Not undone: {reason}."));
+            notes.push(reason.note());
             Vec::new()
         })
     }
@@ -363,7 +365,7 @@ impl<'e> State<'_, 'e> {
             let Some(acl) = acl else { continue };
             let existed = self.acls.insert(acl, adds);
             if existed.unwrap_or_else(|| self.now.acls().contains(acl)) == adds {
-                return Err(NotUndone::AclChanged { exists: adds });
+                return Err(NotUndone::AclIsBack { exists: adds });
             }
 
             let action = if adds {
@@ -383,6 +385,9 @@ fn restore(
     [before, after]: [Option<String>; 2],
     action: impl FnOnce(Option<String>) -> Action,
 ) -> Result<Vec<Undo>, NotUndone> {
+    if *value == before {
+        return Err(NotUndone::OldValueIsBack);
+    }
     if *value != after {
         return Err(NotUndone::ValueChanged { now: value.clone() });
     }

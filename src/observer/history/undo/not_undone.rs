@@ -6,17 +6,19 @@ use kraftd_core::types::quote;
 
 const CHANGED: &str = "it has changed again since";
 
-/// The message continues "Not undone: ".
+/// The message is the second half of [`Self::note`].
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NotUndone {
-    #[error("{CHANGED}; the ACL was {}", if *exists { "added" } else { "removed" })]
-    AclChanged { exists: bool },
+    #[error("the ACL was {} again", if *exists { "added" } else { "removed" })]
+    AclIsBack { exists: bool },
     #[error("the controller maintains this list itself")]
     KeptByController,
     #[error("{CHANGED}; a later topic has this name")]
     NameReused,
     #[error("no broker that can take new replicas is running")]
     NoActiveBroker,
+    #[error("the old value is back")]
+    OldValueIsBack,
     #[error("the brokers do not accept the old value")]
     OldValueRejected,
     #[error("the cluster-wide min.insync.replicas cannot be removed while ELR is enabled")]
@@ -43,4 +45,14 @@ pub(super) enum NotUndone {
     WouldClearElr,
     #[error("undoing this change would delete the topic and its messages")]
     WouldDeleteTopic,
+}
+
+impl NotUndone {
+    /// The sentence that takes the place of the command.
+    pub(super) fn note(&self) -> String {
+        match self {
+            Self::AclIsBack { .. } | Self::OldValueIsBack => format!("Already undone: {self}."),
+            _ => format!("Not undone: {self}."),
+        }
+    }
 }

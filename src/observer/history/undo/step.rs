@@ -1,7 +1,7 @@
 //! One part of the script.
 
 use kraftd_diagnosis::remedies::inheritance::ConfigEdit;
-use kraftd_diagnosis::remedies::{Bootstrap, MayLose, Remedy};
+use kraftd_diagnosis::remedies::{Action, Bootstrap, MayLose, Remedy};
 
 use crate::observer::history::change::Change;
 use crate::observer::history::feed::Event;
@@ -20,6 +20,16 @@ pub struct Step<'e> {
     /// The commands can change who has access, end the audit, or lower the durability of messages.
     pub(super) needs_consent: bool,
     pub(super) at: Bootstrap<'static>,
+}
+
+/// One command of a step.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// The text for a POSIX shell with the variable `BOOTSTRAP`.
+    pub line: String,
+    /// The command can do harm, so a script has it as a comment.
+    pub needs_consent: bool,
+    pub(super) action: Action,
 }
 
 impl Step<'_> {
@@ -48,16 +58,26 @@ impl Step<'_> {
         })
     }
 
-    /// The step's commands for a POSIX shell with the variable `BOOTSTRAP`. One that can do harm is
-    /// a comment.
-    pub fn commands(&self) -> Vec<String> {
-        let of_remedies = self.remedies.iter().flat_map(|remedy| {
-            let commands = remedy.commands(self.at).into_iter().flatten();
-            commands.map(|command| match remedy.may_lose {
-                MayLose::Nothing if !self.needs_consent => command.to_string(),
-                _ => format!("# {command}").replace('\n', "\n# "),
+    pub(super) fn listed_commands(&self) -> impl Iterator<Item = Command> {
+        self.remedies.iter().flat_map(|remedy| {
+            let lines = remedy.commands(self.at).into_iter().flatten();
+            lines.map(|line| Command {
+                line: line.to_string(),
+                needs_consent: self.needs_consent || remedy.may_lose != MayLose::Nothing,
+                action: remedy.action.clone(),
             })
-        });
-        of_remedies.collect()
+        })
+    }
+
+    /// The step's commands as lines of a script. One that can do harm is a comment.
+    pub fn commands(&self) -> Vec<String> {
+        let in_script = |command: Command| {
+            if command.needs_consent {
+                format!("# {}", command.line).replace('\n', "\n# ")
+            } else {
+                command.line
+            }
+        };
+        self.listed_commands().map(in_script).collect()
     }
 }

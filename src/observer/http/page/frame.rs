@@ -59,6 +59,7 @@ pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Html 
                     @if let Some(seconds) = seconds {
                         p.aside { "This page reloads every " (seconds) " s." }
                     }
+                    p.aside { a href="?" { "Back to the overview" } }
                 }
             }
         }

@@ -36,11 +36,12 @@ use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
 use crate::observer::history::filter::Filter;
-use crate::observer::source::past::{At, Start, Target, parse_at};
+use crate::observer::source::past::{At, Start, Target};
+use crate::observer::source::point::{dated, parse_at};
 
 const HTML: &str = "text/html; charset=utf-8";
 
-pub(super) const PARAMETERS: [&str; 21] = [
+pub(super) const PARAMETERS: [&str; 23] = [
     "view",
     "name",
     "q",
@@ -62,6 +63,8 @@ pub(super) const PARAMETERS: [&str; 21] = [
     "check",
     "since",
     "until",
+    "shown",
+    undo::OPENED,
 ];
 
 /// The page of a request that cannot be served. It reloads if waiting can help.
@@ -98,8 +101,13 @@ pub(super) fn stop_question(query: &Query) -> Option<Query> {
     is_asked.then_some(Query::default().with("node", query.get("name")?))
 }
 
+/// Whether the view may replay the log or wait for the brokers, so that it must not delay others.
+pub(super) fn is_slow(reader: &Reader, query: &Query) -> bool {
+    query.get("at").is_some() || undo::needs_plan(reader, query)
+}
+
 /// Renders the view that `typed` names. An error takes the place of the view. If the time is at
-/// fault, the page shows the present, with the error beside the time's field.
+/// fault, the page keeps its state, with the error beside the time's field.
 pub(super) fn respond(
     reader: &Reader,
     cluster_name: Option<&str>,
@@ -107,22 +115,28 @@ pub(super) fn respond(
     stop_answer: Option<Answer>,
     facts: impl FnOnce(Metadata) -> Facts,
 ) -> Response {
-    let at = typed.read("at", parse_at);
-    let time = match at {
-        Ok(Some(At(Target::Time(time)))) => Some(time),
+    // The form for a time sends `shown`, the offset of the earlier state in which it was typed.
+    let (earlier, time_error) = match earlier_state(reader, typed, "at") {
+        Ok(earlier) => (earlier, None),
+        Err(error) => (
+            earlier_state(reader, typed, "shown").unwrap_or_default(),
+            Some(error),
+        ),
+    };
+    let is_now = earlier.is_none();
+    let time = match earlier {
+        Some((At(Target::Time(time)), _)) => Some(time),
         _ => None,
     };
-    let (metadata, time_error) = match at.and_then(|at| metadata_at(reader, at)) {
-        Ok(metadata) => (metadata, None),
-        Err(error) => (reader.now(), Some(error)),
-    };
+    let metadata = earlier.map_or_else(|| reader.now(), |(_, metadata)| metadata);
 
+    // Links must not repeat the parameters that belong to this one request.
+    let query = typed.with("shown", "").with(undo::OPENED, "");
     // An age in the address would mean another state with each request.
-    let is_now = typed.get("at").is_none() || time_error.is_some();
     let query = if is_now {
-        typed.with("at", "")
+        query.with("at", "")
     } else {
-        typed.with("at", metadata.provenance.offset.max(Offset::ZERO))
+        query.with("at", metadata.provenance.offset.max(Offset::ZERO))
     };
 
     let facts = facts(metadata);
@@ -143,6 +157,7 @@ pub(super) fn respond(
         events: recent.newest(),
         topic_history: topic_of(&query).and_then(|name| reader.topic_histories.get(name, recent)),
         stop_answer,
+        opened: undo::opened(typed),
         query,
     };
 
@@ -155,20 +170,36 @@ pub(super) fn respond(
     response::with_status(response::whole(HTML, text), status)
 }
 
+/// The point that the parameter `name` selects, with its metadata; `None` for the present.
+fn earlier_state(
+    reader: &Reader,
+    query: &Query,
+    name: &str,
+) -> Result<Option<(At, Metadata)>, Error> {
+    match query.read(name, parse_at)? {
+        None | Some(At::NEWEST) => Ok(None),
+        Some(at) => Ok(Some((at, metadata_at(reader, at)?))),
+    }
+}
+
 /// The metadata at `at`. An error for a point outside the log says where the log begins or ends.
-fn metadata_at(reader: &Reader, at: Option<At>) -> Result<Metadata, Error> {
-    reader.at(at).map_err(|error| {
+fn metadata_at(reader: &Reader, at: At) -> Result<Metadata, Error> {
+    reader.at(Some(at)).map_err(|error| {
         let last_offset = reader.live.published().end.prev();
         let (_, now) = reader.live.status_now();
-        let message = match (at, Start::read(reader.live.dir())) {
-            (Some(at), Some(start)) if start.follows(at) => {
+        let mut message = match (at.0, Start::read(reader.live.dir())) {
+            (_, Some(start)) if start.follows(at) => {
                 format!("That is before this node's log. {}", start.sentence(now))
             }
-            (Some(At(Target::Offset(offset))), _) if offset > last_offset => {
+            (Target::Offset(offset), _) if offset > last_offset => {
                 format!("The log ends at offset {}.", number(last_offset))
             }
             _ => error.message,
         };
+
+        if let Target::Time(time) = at.0 {
+            message = format!("{message} The time was read as {}.", dated(time));
+        }
         Error { message, ..error }
     })
 }
@@ -197,7 +228,7 @@ fn view(page: &Page<'_>) -> Result<Html, Error> {
             (topics::conditions(page)) (topics::list(page, Size::Full)) (deleted::list(page))
         },
         "partitions" => html! { (topics::conditions(page)) (partitions::in_condition(page)?) },
-        "topic" => topics::one(page)?,
+        "topic" => html! { (undo::of_recreated_topic(page)) (topics::one(page)?) },
         "configs" => lists::configs(page, Size::Full),
         "features" => html! {
             (lists::upgrade_findings(page))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kraftd_core::image::Image;
-use kraftd_core::types::Timestamp;
+use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::stop::Answer;
 use kraftd_diagnosis::{Check, ClusterFacts, Severity, Verdict};
 use maud::{Html, html};
@@ -21,7 +21,7 @@ pub(super) struct Page<'a> {
     pub(super) moment: Option<Timestamp>,
     /// The parameters, with an offset in place of a typed time.
     pub(super) query: Query,
-    /// A time that was typed, and why the page shows the present instead.
+    /// A time that was typed, and why the page does not show it.
     pub(super) rejected_time: Option<(&'a str, String)>,
     /// The text that rows must have, in lower case. It is empty without a search.
     pub(super) term: String,
@@ -40,6 +40,8 @@ pub(super) struct Page<'a> {
     pub(super) topic_history: Option<Result<TopicHistory, String>>,
     /// The answer of `can-stop` on fresh evidence, if the request has asked for it.
     pub(super) stop_answer: Option<Answer>,
+    /// The offset at which the undo of this view was opened, if the request is a refresh of it.
+    pub(super) opened: Option<Offset>,
 }
 
 /// The topic whose history the view shows.

@@ -82,7 +82,7 @@ function resetForms(exception) {
 
 /** Replaces a typed time in the address with its offset, or removes one that was rejected. */
 function fixMoment() {
-  if (!new URLSearchParams(location.search).has('at')) return;
+  if (!/[?&](at|shown)=/.test(location.search)) return;
   history.replaceState(history.state, '', document.body.dataset.address + location.hash);
 }
 

@@ -292,13 +292,15 @@ pub(super) fn render(page: &Page<'_>) -> Html {
             }
             p #at-error.error role="alert" {
                 @if let Some((_, why)) = &page.rejected_time {
-                    (why) " The page shows the present."
+                    (why) @if page.is_past() { " The page still shows the earlier state." }
+                    @else { " The page shows the present." }
                 }
             }
             @if let Some((_, wanted, whole)) = drawn {
                 p.limits { (limits(page, &series, wanted, whole)) }
             }
             (page.hidden_fields("at"))
+            @if let Some(at) = page.query.get("at") { input type="hidden" name="shown" value=(at); }
         }
     }
 }

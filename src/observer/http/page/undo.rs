@@ -1,20 +1,36 @@
 //! The commands of `kraftd history --undo`, with the whole values of each change.
+//!
+//! An undo is planned when it is opened. Its refreshes show that plan, and which commands are done.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use kraftd_core::image::Image;
 use kraftd_core::types::Offset;
-use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::format::{clock, count, number};
+use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use maud::{Html, html};
+use tokio::runtime::Handle;
 
 use super::request::Page;
-use super::words::{command, optional, prose, sentence, text};
+use super::words::{command, optional, prose, sentence, state, text};
 use crate::observer::history::causes::{Line, Sentence, Subject, requester};
 use crate::observer::history::change::{Change, is_shortened};
 use crate::observer::history::feed::Event;
 use crate::observer::history::filter::Filter;
-use crate::observer::history::undo::{self, Step};
+use crate::observer::history::undo::{self, Checklist, Command, ListedStep, Progress};
+use crate::observer::http::opened_undos::UndoKey;
 use crate::observer::http::query::Query;
+use crate::observer::http::reader::Reader;
 use crate::observer::http::response::Error;
+use crate::observer::source::broker_defaults::topic_defaults;
+use crate::observer::source::past::{At, Target};
 
+/// The parameter that only the refreshes of an undo send: the offset at which it was opened.
+pub(super) const OPENED: &str = "opened";
+/// How long the page waits for a broker's defaults.
+const BROKER_WAIT: Duration = Duration::from_secs(2);
 /// The maximum number of changes that the page undoes. The order of the steps matters, so it shows
 /// all of them or none.
 const CHANGES_MAX: usize = 200;
@@ -45,7 +61,13 @@ fn link(first: Offset, last: Offset, topic: Option<&str>) -> Html {
 }
 
 pub(super) fn link_of_event(event: &Event) -> Html {
-    link(event.offset, event.offset, event.change.topic())
+    // An ACL matches the topic of its own name, even if that is a prefix.
+    let topic = match &event.change {
+        Change::Acl(_, acls) => acls.iter().next().map(|acl| acl.resource_name.as_str()),
+        other => other.topic(),
+    };
+    let topic = topic.filter(|name| event.change.is_about_topic(name));
+    link(event.offset, event.offset, topic)
 }
 
 /// Renders the link to the undo view of a line. Nothing for a line that no request can take back,
@@ -55,7 +77,6 @@ pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Htm
         return Html::default();
     }
 
-    // For one topic, `--undo` leaves out an ACL that also matches others.
     let start = page.reader.live.recent().start();
     let is_kept = start.is_some_and(|start| start.offset <= line.first_offset);
     let topic = match &line.sentence.subject {
@@ -64,6 +85,26 @@ pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Htm
         _ => filter.topic.as_deref(),
     };
     link(line.first_offset, line.offset, topic)
+}
+
+pub(super) fn opened(query: &Query) -> Option<Offset> {
+    query.get(OPENED)?.parse().ok().map(Offset)
+}
+
+/// Whether the request may have to plan an undo.
+pub(super) fn needs_plan(reader: &Reader, query: &Query) -> bool {
+    match opened(query) {
+        Some(opened) => (reader.opened_undos.get(&UndoKey::new(query, opened))).is_none(),
+        None => query.get("view") == Some("undo"),
+    }
+}
+
+/// The changes to undo.
+struct Selection<'a> {
+    /// The events, the newest first.
+    events: Vec<&'a Event>,
+    /// The topic to which the commands are confined, as with `--topic`.
+    topic: Option<&'a str>,
 }
 
 pub(super) fn view(page: &Page<'_>) -> Result<Html, Error> {
@@ -76,11 +117,22 @@ pub(super) fn view(page: &Page<'_>) -> Result<Html, Error> {
     let offset = |name| Ok::<_, Error>(page.query.read(name, str::parse)?.map(Offset));
     let first = offset("since")?.ok_or_else(|| Error::invalid("'since' is missing."))?;
     let last = offset("until")?.unwrap_or(Offset(i64::MAX));
+    Ok(html! {
+        div.title { h2 { "Undo" } span.dim { "kraftd does not run these commands." } }
+        section {
+            (checklist(page, |opened| select(page, first, last.min(opened))))
+            p.foot { (prose(SCRIPT)) }
+        }
+    })
+}
+
+/// The changes from `first` to `last`, or why the page does not undo them.
+fn select<'a>(page: &'a Page<'_>, first: Offset, last: Offset) -> Result<Selection<'a>, String> {
+    let topic = page.query.get("topic");
     let filter = Filter {
-        topic: page.query.get("topic").map(str::to_owned),
+        topic: topic.map(str::to_owned),
         ..Filter::ALL
     };
-
     let mut events = page.undoable_events();
     events.retain(|event| {
         (first..=last).contains(&event.offset)
@@ -90,22 +142,18 @@ pub(super) fn view(page: &Page<'_>) -> Result<Html, Error> {
 
     // The node can keep one change, although it has dropped newer ones of another kind.
     let is_found = first == last && !events.is_empty();
-    let obstacle = match (why_incomplete(page, first, last), events.len()) {
-        (Some(why), _) if !is_found => Some(why),
-        (_, 0) => Some("No change in this part of the log can be undone.".to_owned()),
-        (_, 1..=CHANGES_MAX) => None,
-        (_, total) => Some(format!("{} changes are too many here.", number(total))),
-    };
-    Ok(html! {
-        div.title { h2 { "Undo" } span.dim { "kraftd does not run these commands." } }
-        section {
-            @match obstacle {
-                Some(why) => p.empty { (why) },
-                None => (steps(page, filter.topic.as_deref(), events)),
-            }
-            p.foot { (prose(SCRIPT)) }
-        }
-    })
+    match (why_incomplete(page, first, last), events.len()) {
+        (Some(why), _) if !is_found => return Err(why),
+        (_, 0) => return Err("No change in this part of the log can be undone.".to_owned()),
+        (_, 1..=CHANGES_MAX) => {}
+        (_, total) => return Err(format!("{} changes are too many here.", number(total))),
+    }
+
+    // The link of an ACL names a topic only to find the change in the log. The user has asked for
+    // that ACL, so it is undone although it matches other topics too.
+    let has_own_change = events.iter().any(|event| event.change.topic() == topic);
+    let topic = if has_own_change { topic } else { None };
+    Ok(Selection { events, topic })
 }
 
 /// Why the page may lack changes between two offsets. A part of the commands could mislead.
@@ -125,20 +173,133 @@ fn why_incomplete(page: &Page<'_>, first: Offset, last: Offset) -> Option<String
 
 /// The steps that undo `events`, of which the newest is first.
 pub(super) fn steps(page: &Page<'_>, topic: Option<&str>, events: Vec<&Event>) -> Html {
-    // Without the brokers' defaults, a step that depends on them needs the user's consent.
-    let steps = undo::steps(page.image, &ReportedDefaults::default(), topic, events);
-    let has_commands = steps.iter().any(|step| !step.remedies.is_empty());
+    checklist(page, |_| Ok(Selection { events, topic }))
+}
+
+/// The undo on the page of a deleted topic, after its first command has created the topic. Further
+/// commands may set its configs.
+pub(super) fn of_recreated_topic(page: &Page<'_>) -> Html {
+    let name = page.query.get("name").unwrap_or_default();
+    if page.opened.is_none() || page.image.topic_by_name(name).is_none() {
+        return Html::default();
+    }
+
+    let select_deletion = |opened| {
+        let mut events = page.undoable_events();
+        events.retain(|event| event.offset <= opened);
+        let (event, _) = undo::deletion(name, events).ok_or("The deletion is no longer known.")?;
+        Ok(Selection {
+            events: vec![event],
+            topic: None,
+        })
+    };
     html! {
-        ul.findings aria-label="Steps" {
-            @for step in &steps { (one_step(page, step)) }
-            @if steps.is_empty() { li { "These changes cancel each other out." } }
-            @if has_commands { li.dim { (undo::PREFACE) } }
+        section { div.head { h2 { "Create it again" } } (checklist(page, select_deletion)) }
+    }
+}
+
+/// Renders the undo as it was opened. `select` gets the offset of that moment.
+fn checklist<'a>(
+    page: &Page<'_>,
+    select: impl FnOnce(Offset) -> Result<Selection<'a>, String>,
+) -> Html {
+    let opened = page.opened.unwrap_or(page.metadata.provenance.offset);
+    let key = UndoKey::new(&page.query, opened);
+    let undos = &page.reader.opened_undos;
+
+    let checklist = match page.opened.and_then(|_| undos.get(&key)) {
+        Some(known) => Ok(known),
+        None => select(opened)
+            .and_then(|selection| plan(page, opened, selection))
+            .inspect(|planned| undos.insert(key, Arc::clone(planned))),
+    };
+
+    // An obstacle can pass, so it starts no undo. It must not end one either.
+    let is_pinned = checklist.is_ok() || page.opened.is_some();
+    html! {
+        div data-pinned=[is_pinned.then(|| format!("{OPENED}={opened}"))] {
+            @match checklist {
+                Ok(checklist) => (all_steps(page, &checklist)),
+                Err(why) => p.empty { (why) },
+            }
         }
     }
 }
 
-fn one_step(page: &Page<'_>, step: &Step<'_>) -> Html {
-    let event = step.event;
+/// Plans the commands from the metadata at `opened`. For an earlier offset, as after a restart of
+/// this node, that replays the log.
+fn plan(
+    page: &Page<'_>,
+    opened: Offset,
+    Selection { events, topic }: Selection<'_>,
+) -> Result<Arc<Checklist>, String> {
+    let image = if opened == page.metadata.provenance.offset {
+        page.image.clone()
+    } else {
+        let earlier = page.reader.at(Some(At(Target::Offset(opened))));
+        let why = "This node lacks the metadata from which this undo has started. Reload the page.";
+        earlier.map_err(|_| why)?.image
+    };
+
+    let is_config = |event: &&Event| matches!(event.change, Change::Config(_));
+    let defaults = if events.iter().any(is_config) {
+        reported_defaults(page.reader, &image)
+    } else {
+        ReportedDefaults::default()
+    };
+    let steps = undo::steps(&image, &defaults, topic, events);
+    Ok(Arc::new(Checklist::new(&image, &steps)))
+}
+
+/// Asks the brokers for their defaults, as `kraftd history --undo` does, and blocks meanwhile.
+/// Without them, a step that depends on a default needs the user's consent.
+fn reported_defaults(reader: &Reader, image: &Image) -> ReportedDefaults {
+    let Some(pool) = reader.live.broker_pool() else {
+        return ReportedDefaults::default();
+    };
+    let brokers = image.brokers().values().filter(|broker| broker.is_active());
+    let targets = Vec::from_iter(brokers.map(|broker| pool.target(broker)));
+    Handle::current().block_on(topic_defaults(&pool, &targets, BROKER_WAIT))
+}
+
+fn all_steps(page: &Page<'_>, checklist: &Checklist) -> Html {
+    let progress = checklist.progress(page.image);
+    let total = progress.len();
+    let done = progress
+        .iter()
+        .filter(|one| **one == Progress::Done)
+        .count();
+
+    let mut of_commands = progress.into_iter();
+    html! {
+        ul.findings aria-label="Steps" {
+            @for step in &checklist.steps { (one_step(page, step, &mut of_commands)) }
+            @if checklist.steps.is_empty() { li { "These changes cancel each other out." } }
+            @if total > 0 {
+                li {
+                    p role="status" {
+                        @if done == total {
+                            (state(Severity::Healthy, "All commands are done"))
+                            ": the old values are back."
+                        } @else {
+                            "Done: " (done) " of " (count(total, "command")) "."
+                        }
+                        " This list stays as it was opened until you reload the page."
+                    }
+                    p.dim { (undo::PREFACE) }
+                }
+            }
+        }
+    }
+}
+
+/// Renders a step, and takes the progress of its commands from `progress`.
+fn one_step(
+    page: &Page<'_>,
+    step: &ListedStep,
+    progress: &mut impl Iterator<Item = Progress>,
+) -> Html {
+    let event = &step.event;
     html! {
         li {
             p {
@@ -151,8 +312,29 @@ fn one_step(page: &Page<'_>, step: &Step<'_>) -> Html {
             div.details {
                 (whole_values(&event.change))
                 @for note in &step.notes { p.remedy { (prose(note)) } }
-                @for line in &step.commands() { (command(line)) }
+                @for (listed, progress) in step.commands.iter().zip(progress) {
+                    (one_command(listed, progress))
+                }
             }
+        }
+    }
+}
+
+fn one_command(listed: &Command, progress: Progress) -> Html {
+    html! {
+        @if listed.needs_consent {
+            // The button copies only the code: a pasted comment would do nothing, and say nothing.
+            span.command { "# " code { (listed.line) } button data-copy { "Copy without #" } }
+        } @else {
+            (command(&listed.line))
+        }
+        @match progress {
+            Progress::Open => {}
+            Progress::Done => p { (state(Severity::Healthy, "Done")) },
+            Progress::Outdated => p {
+                (state(Severity::Degraded, "Changed in another way"))
+                " since this page was opened. Reload it before you run this command."
+            },
         }
     }
 }

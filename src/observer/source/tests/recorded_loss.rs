@@ -13,6 +13,7 @@ use kraftd_shell::storage::verify::{Severity, verify};
 use tempfile::TempDir;
 
 use crate::observer::source::past::{self, At, Past};
+use crate::observer::source::point::parse_at;
 
 const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped";
 
@@ -78,7 +79,7 @@ fn each_mark_is_reported_once_also_in_a_copy() {
 #[test]
 fn state_at_an_offset_lacks_nothing() {
     let dir = marked(Some(Loss::VoteAndRecords));
-    assert!(!load(dir.path(), past::parse_at("5").unwrap()).lacks_records);
+    assert!(!load(dir.path(), parse_at("5").unwrap()).lacks_records);
 }
 
 #[test]
