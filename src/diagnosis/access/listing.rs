@@ -106,7 +106,7 @@ impl Question<'_> {
                 Reason::SuperUser => "a super user".to_owned(),
                 Reason::MatchingAcl(acl) => describe_acl(acl),
                 Reason::Default(_) if resource_acls.is_empty() => {
-                    "the resource has no ACL".to_owned()
+                    format!("{} has no ACL", self.resource_words())
                 }
                 Reason::Default(_) => "no ACL allows it".to_owned(),
             };

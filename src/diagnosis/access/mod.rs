@@ -97,7 +97,11 @@ enum Grant {
         citation: String,
     },
     /// The resource has no ACL, and `allow.everyone.if.no.acl.found` is true.
-    NoAcl { nodes: DecidingNodes },
+    NoAcl {
+        /// The words for the resource.
+        resource: String,
+        nodes: DecidingNodes,
+    },
 }
 
 impl Grant {
@@ -119,12 +123,15 @@ impl Grant {
             Self::SuperUser { principal, nodes } => {
                 format!("{first_word} if {principal} is a super user on {nodes}.")
             }
-            Self::NoAcl { nodes: Brokers } => format!(
-                "{first_word}: the resource has no ACL, and the brokers then allow everyone."
-            ),
-            Self::NoAcl { nodes } => format!(
-                "{first_word} if {nodes} have allow.everyone.if.no.acl.found=true: the resource \
-                 has no ACL."
+            Self::NoAcl {
+                resource,
+                nodes: Brokers,
+            } => {
+                format!("{first_word}: {resource} has no ACL, and the brokers then allow everyone.")
+            }
+            Self::NoAcl { resource, nodes } => format!(
+                "{first_word} if {nodes} have allow.everyone.if.no.acl.found=true: {resource} has \
+                 no ACL."
             ),
         }
     }
@@ -365,6 +372,21 @@ impl Question<'_> {
         DecidingNodes::of(self.operation, self.resource)
     }
 
+    /// The resource in words. One request can need permissions on several resources, such as a
+    /// topic and a group, so each sentence names the one that it means.
+    fn resource_words(&self) -> String {
+        let (kind, name) = match self.resource {
+            // "The cluster has no ACL" would read as if there were none at all.
+            Resource::Cluster => return "the cluster resource".to_owned(),
+            Resource::Topic(name) => ("topic", name),
+            Resource::Group(name) => ("group", name),
+            Resource::TransactionalId(name) => ("transactional id", name),
+            Resource::DelegationToken(name) => ("delegation token", name),
+            Resource::User(name) => ("user", name),
+        };
+        format!("the {kind} {}", quote(name))
+    }
+
     /// The authorizer's static config, with Kafka's defaults for what the user has not stated.
     fn authorizer_rules(&self) -> AuthorizerRules {
         AuthorizerRules {
@@ -485,8 +507,9 @@ impl Question<'_> {
                     .to_owned()
             } else {
                 format!(
-                    "the resource has no ACL, so it depends on allow.everyone.if.no.acl.found of \
-                     {nodes} (--allow-if-no-acl)"
+                    "{} has no ACL, so it depends on allow.everyone.if.no.acl.found of {nodes} \
+                     (--allow-if-no-acl)",
+                    self.resource_words()
                 )
             }
         });
@@ -526,6 +549,7 @@ impl Question<'_> {
             allowed,
             ..Answer::default()
         };
+        let resource = self.resource_words();
         let principal_name = quote(&principal.to_string());
         let operation = operation_name(self.operation.code());
 
@@ -546,12 +570,12 @@ impl Question<'_> {
                 answer.denial_cause = format!("the deciding ACL is {citation}");
                 format!("Denied by: {citation}.")
             }
-            (_, Reason::Default(true)) => record_grant(Grant::NoAcl { nodes }),
+            (_, Reason::Default(true)) => record_grant(Grant::NoAcl { resource, nodes }),
             _ => {
                 answer.denial_cause = if resource_acls.is_empty() {
-                    "the resource has no ACL".to_owned()
+                    format!("{resource} has no ACL")
                 } else {
-                    format!("no ACL of the resource allows {operation} to {principal_name}")
+                    format!("no ACL of {resource} allows {operation} to {principal_name}")
                 };
                 format!("Denied: {}.", answer.denial_cause)
             }

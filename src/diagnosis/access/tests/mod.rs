@@ -376,8 +376,8 @@ fn denial_says_first_that_it_assumes_no_super_user() {
         ),
         (
             "User:b",
-            "Denied unless User:b is a super user on the brokers: no ACL of the resource allows \
-             READ to User:b.",
+            "Denied unless User:b is a super user on the brokers: no ACL of the topic \
+             billing.invoices allows READ to User:b.",
         ),
         (
             "",
