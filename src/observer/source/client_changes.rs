@@ -3,14 +3,14 @@
 //! A running node takes them from its [`Recent`] events. A command finds them during its replay,
 //! with a `ChangeScanner`.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use kraftd_core::image::{Acl, Acls, ConfigResource, Image, configs};
 use kraftd_core::keys::{MIN_ISR, TOPIC_KEYS};
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::format::{clock, count, number};
-use kraftd_core::types::{Offset, Timestamp, quote};
+use kraftd_core::types::{NodeId, Offset, Timestamp, quote};
 use kraftd_diagnosis::Scope;
 use serde_json::{Value, json};
 
@@ -156,23 +156,8 @@ impl RecentChanges {
         let window_start = Timestamp(end.0.saturating_sub(WINDOW_MS));
         let since = missing_until.map_or(window_start, |time| time.max(window_start));
 
-        // The controller adjusts `min.insync.replicas` in the batch that enables ELR.
-        let elr_times: BTreeSet<Timestamp> = events
-            .iter()
-            .filter(|event| is_of_elr_feature(&event.change))
-            .map(|event| event.time)
-            .collect();
-        let is_for_elr =
-            |event: &Event| is_of_broker_min_isr(&event.change) && elr_times.contains(&event.time);
-
-        // A new cluster gets its first feature levels together with its first `metadata.version`.
-        let bootstrap = events
-            .iter()
-            .find(|event| is_first_metadata_version(&event.change));
-        let is_initial_level = |event: &Event| {
-            matches!(event.change, Change::Feature(..))
-                && bootstrap.is_some_and(|first| first.time == event.time)
-        };
+        let automatic = AutomaticChanges::of(events);
+        let concern = Concern::new(events, image, scope);
 
         // An ACL that returns after its deletion restores the former access.
         let in_window = events.iter().filter(|event| event.time >= window_start);
@@ -194,10 +179,9 @@ impl RecentChanges {
         let mut selected = events.iter().rev().filter(|event| {
             event.time >= window_start
                 && (can_break_clients(&event.change) || locks_others_out(event))
-                && !is_for_elr(event)
-                && !is_initial_level(event)
+                && !automatic.has(event)
                 && !is_of_restored_acl(&event.change, image.acls())
-                && concerns(&event.change, scope)
+                && (concern.is_own(&event.change) || concern.is_inherited(event))
         });
         let newest = selected.by_ref().take(SHOWN_MAX);
         let shown = newest
@@ -261,6 +245,49 @@ impl RecentChanges {
     }
 }
 
+/// The cluster-wide changes among `events` that [`RecentChanges`] would list for a topic or a
+/// broker, at any age. The oldest event is first, and `image` is the state after the last one.
+pub fn inherited_changes<'e>(
+    events: &'e [Arc<Event>],
+    image: &Image,
+    scope: Scope<'_>,
+) -> Vec<&'e Event> {
+    let automatic = AutomaticChanges::of(events);
+    let concern = Concern::new(events, image, scope);
+    let is_listed = |event: &&Event| {
+        concern.is_inherited(event) && can_break_clients(&event.change) && !automatic.has(event)
+    };
+    events.iter().map(Arc::as_ref).filter(is_listed).collect()
+}
+
+/// Recognizes the changes that the controller makes without a request for them.
+struct AutomaticChanges {
+    /// The controller adjusts `min.insync.replicas` in the batch that enables ELR.
+    elr_times: BTreeSet<Timestamp>,
+    /// A new cluster gets its first feature levels together with its first `metadata.version`.
+    bootstrap_time: Option<Timestamp>,
+}
+
+impl AutomaticChanges {
+    fn of(events: &[Arc<Event>]) -> Self {
+        let times_of = |is_wanted: fn(&Change) -> bool| {
+            let wanted = events.iter().filter(move |event| is_wanted(&event.change));
+            wanted.map(|event| event.time)
+        };
+        Self {
+            elr_times: times_of(is_of_elr_feature).collect(),
+            bootstrap_time: times_of(is_first_metadata_version).next(),
+        }
+    }
+
+    fn has(&self, event: &Event) -> bool {
+        match &event.change {
+            Change::Feature(..) => self.bootstrap_time == Some(event.time),
+            change => is_of_broker_min_isr(change) && self.elr_times.contains(&event.time),
+        }
+    }
+}
+
 fn can_break_clients(change: &Change) -> bool {
     match change {
         Change::Acl(_, acl) => {
@@ -309,31 +336,67 @@ fn is_of_broker_min_isr(change: &Change) -> bool {
         if config.resource.kind == configs::BROKER && config.key == MIN_ISR)
 }
 
-/// Whether the change concerns the scope: by the filters of `kraftd history`, or as a feature level
-/// or a cluster-wide default that applies to it.
-fn concerns(change: &Change, scope: Scope<'_>) -> bool {
-    let default_key = match change {
-        Change::Config(config) if config.resource == ConfigResource::all_brokers() => {
-            Some(config.key.as_str())
-        }
-        _ => None,
-    };
-
-    match scope {
-        Scope::Cluster => true,
-        _ if matches!(change, Change::Feature(..)) => true,
-        Scope::Topic(name) => {
-            change.is_about_topic(name) || default_key.is_some_and(is_topic_default)
-        }
-        Scope::Broker(id) => change.is_about_broker(id) || default_key.is_some(),
-    }
+/// Tells which changes concern a scope.
+struct Concern<'a> {
+    scope: Scope<'a>,
+    /// The configs that the topic or broker sets itself, each with the offset since which it does.
+    /// That is zero if it has had the config since its creation, or since before the events.
+    overrides: HashMap<&'a str, Offset>,
 }
 
-/// Whether topics inherit this broker config.
-fn is_topic_default(key: &str) -> bool {
-    TOPIC_KEYS
-        .iter()
-        .any(|known| known.fallbacks.contains(&key))
+impl<'a> Concern<'a> {
+    fn new(events: &[Arc<Event>], image: &'a Image, scope: Scope<'a>) -> Self {
+        let resource = match scope {
+            Scope::Cluster => None,
+            Scope::Topic(name) => Some(ConfigResource::topic(name)),
+            Scope::Broker(id) => Some(ConfigResource::broker(NodeId(id))),
+        };
+        let configs = resource.as_ref().and_then(|own| image.config(own));
+        let configs = configs.into_iter().flat_map(|configs| configs.iter());
+        let mut overrides = HashMap::from_iter(configs.map(|(key, _)| (key, Offset::ZERO)));
+
+        for event in events {
+            if let Change::Config(config) = &event.change
+                && Some(&config.resource) == resource.as_ref()
+                && config.values.before.is_none()
+                && config.kind != ConfigKind::WithTopic
+                && let Some(since) = overrides.get_mut(config.key.as_str())
+            {
+                *since = event.offset;
+            }
+        }
+        Self { scope, overrides }
+    }
+
+    /// Whether the filters of `kraftd history` select the change for the scope.
+    fn is_own(&self, change: &Change) -> bool {
+        match self.scope {
+            Scope::Cluster => true,
+            Scope::Topic(name) => change.is_about_topic(name),
+            Scope::Broker(id) => change.is_about_broker(id),
+        }
+    }
+
+    /// Whether the event changes a feature level, or a cluster-wide default that has applied to the
+    /// topic or broker at some time since.
+    fn is_inherited(&self, event: &Event) -> bool {
+        let default_key = match &event.change {
+            Change::Feature(..) => return true,
+            Change::Config(config) if config.resource == ConfigResource::all_brokers() => {
+                config.key.as_str()
+            }
+            _ => return false,
+        };
+
+        // A later override does not take back what the default has done, such as deleting messages.
+        let has_applied = |key| (self.overrides.get(key)).is_none_or(|since| *since > event.offset);
+        match self.scope {
+            Scope::Topic(_) => TOPIC_KEYS
+                .iter()
+                .any(|known| known.fallbacks.contains(&default_key) && has_applied(known.name)),
+            Scope::Cluster | Scope::Broker(_) => has_applied(default_key),
+        }
+    }
 }
 
 /// The words for a change that needs no facts besides itself.
