@@ -315,7 +315,7 @@ fn invalid_requests_get_a_reason_and_idle_clients_block_no_probe() {
             "Invalid 'after'",
         ),
         ("/?at=noon", 400, "Invalid 'at'"),
-        ("/?view=quorum&page=4294967295", 200, "Previous"),
+        ("/?view=quorum&page=4294967295", 200, "voter-1"),
         (&format!("/?q={}", "a".repeat(3_000)), 400, "longer than"),
     ] {
         client.get(path).assert(status, text);

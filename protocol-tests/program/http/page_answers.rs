@@ -23,8 +23,22 @@ fn start_with_orders() -> (Kraftd, Client) {
     (kraftd, client)
 }
 
+/// Starts an observer of a controller. It runs while the first result exists.
+fn observe(kraftd: &Kraftd) -> (impl Sized + use<>, Client) {
+    let (dir, (client, line)) = (tempfile::tempdir().unwrap(), Client::new(""));
+    std::fs::write(dir.path().join("file"), line).unwrap();
+    let controller = format!("{HOST}:{}", kraftd.node.port);
+    let observer = serve(
+        program::kraftd(&["observe", "--dir", "data", "--command-config", "file"])
+            .args(["--bootstrap-controller", &controller])
+            .current_dir(&dir),
+    );
+    observer.output.await_line("HTTP listens");
+    ((observer, dir), client)
+}
+
 /// Sets a config of each of these topics, in one request.
-fn configure(kraftd: &Kraftd, topics: &[impl ToString], key: &'static str, value: &str) {
+pub(super) fn configure(kraftd: &Kraftd, topics: &[impl ToString], key: &'static str, value: &str) {
     let resources = topics.iter().map(|topic| {
         let config = AlterableConfig::default()
             .with_name(key.into())
@@ -39,7 +53,7 @@ fn configure(kraftd: &Kraftd, topics: &[impl ToString], key: &'static str, value
     assert!(responses.iter().all(|response| response.error_code == 0));
 }
 
-fn encode(text: &str) -> String {
+pub(super) fn encode(text: &str) -> String {
     form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
@@ -58,7 +72,7 @@ fn link(client: &Client, query: &str, label: &str) -> String {
 }
 
 /// The texts of the cells in each row of a view's tables.
-fn rows(client: &Client, query: &str) -> Vec<Vec<String>> {
+pub(super) fn rows(client: &Client, query: &str) -> Vec<Vec<String>> {
     let page = client.get(&format!("/?{query}")).body;
     let rows = page.split("<tr><td").skip(1);
     let cells = |row: &str| {
@@ -169,6 +183,150 @@ fn link_to_more_changes_keeps_the_topic() {
 }
 
 #[test]
+fn history_and_recent_changes_of_a_topic_have_the_defaults_that_have_applied_to_it() {
+    let (kraftd, client) = start_with_orders();
+    configure(&kraftd, &["orders"], "retention.ms", "604800000");
+    kraftd.set("", "log.retention.ms", 60_000);
+    kraftd.set("", "log.cleaner.threads", 3);
+    // This default has applied until the topic got its own value.
+    kraftd.set("", "log.retention.bytes", 1_000);
+    configure(&kraftd, &["orders"], "retention.bytes", "2000");
+    client.await_text("/?view=changes", "retention.bytes set to 2000");
+
+    let topic = "view=topic&name=orders";
+    let history = link(&client, topic, "Show the history");
+    let applied = "all brokers: log.retention.bytes set to 1000";
+    for (query, times) in [(topic, 2), (&history, 1)] {
+        let text = words(&client, query);
+        assert_eq!(text.matches(applied).count(), times, "{text}");
+        assert_eq!(text.matches("all brokers: ").count(), times, "{text}");
+    }
+    let of_broker = "all brokers: log.cleaner.threads set to 3";
+    shows(&client, "view=changes&broker=7", &[of_broker]);
+
+    // The undo of a default must not be confined to the topic, even if older events are gone.
+    kraftd.set("", "log.segment.bytes", 2_000_000);
+    create(&kraftd, 0..2_010);
+    let history = format!("{history}&kind=config");
+    client.await_text("/?view=changes", ">2009</a> created");
+    client.await_reply(&format!("/?{history}"), |page| {
+        !page.body.contains("data-pending")
+    });
+    let undo = link(&client, &history, "Details and undo");
+    shows(&client, &undo, &["--entity-default"]);
+}
+
+#[test]
+fn topic_links_to_the_sections_below_its_partitions() {
+    let (_kraftd, client) = start_with_orders();
+    let page = client.get("/?view=topic&name=orders");
+    for section in ["acls", "configs"] {
+        page.assert(200, &format!(r##"href="#{section}""##));
+        page.assert(200, &format!(r#"id="{section}""#));
+    }
+}
+
+#[test]
+fn state_of_a_broker_is_not_repeated_as_its_last_event() {
+    let (kraftd, client) = start("");
+    let heartbeat = add_broker(&kraftd, "a");
+    let await_state = |words: &str| {
+        client.await_reply("/?view=broker&name=7", |page| {
+            text_of(&page.body).contains(words)
+        });
+    };
+
+    await_state("Stateactive since ");
+    kraftd.call(1, &heartbeat.with_want_fence(true));
+    await_state("Statefenced since ");
+}
+
+#[test]
+fn answer_about_access_names_the_resource_without_acls() {
+    let (kraftd, client) = start_with_orders();
+    kraftd.allow("User:shop", READ, (TOPIC, "orders"));
+    client.await_text("/?view=acls", "User:shop");
+
+    let question = "view=topic&name=orders&principal=User:shop";
+    let consumer = "operation=consumer&group=g";
+    for (more, answer) in [
+        (consumer, "on the brokers: the group g has no ACL."),
+        (
+            &format!("{consumer}&allow-if-no-acl=true"),
+            "And: the group g has no ACL",
+        ),
+        ("operation=Write", "no ACL of the topic orders allows WRITE"),
+    ] {
+        shows(&client, &format!("{question}&{more}"), &[answer]);
+    }
+
+    // The permission on the cluster would do too, and only the brokers' config decides about it.
+    let source = format!("--bootstrap-controller=localhost:{}", kraftd.node.port);
+    let flags = [
+        "--principal=User:shop",
+        "--operation=Delete",
+        "--topic=orders",
+    ];
+    let answer = output(&[&["access", &source], &flags[..]].concat()).out;
+    let expected = "Unknown: the cluster resource has no ACL";
+    assert!(answer.starts_with(expected), "{answer}");
+}
+
+#[test]
+fn earlier_state_has_the_leader_of_its_epoch() {
+    let ports = [(); 3].map(|()| free_port());
+    let voters = [0, 1, 2].map(|id| voter(id, &ports, ""));
+    let line = Regex::new(r#"after this change">(\d+)</a></td><td[^>]*>controller (\d) leads"#);
+    let line = line.unwrap();
+    // The offset at which each epoch begins, with its leader.
+    let epochs = |page: &str| {
+        let lines = line.captures_iter(page);
+        Vec::from_iter(lines.map(|it| (it[1].to_owned(), it[2].parse::<usize>().unwrap())))
+    };
+
+    let history = "/?view=changes&kind=leader";
+    let page = voters[0].1.await_text(history, " leads epoch ");
+    let (_, first_leader) = epochs(&page.body)[0];
+    voters[first_leader].0.server.signal(Signal::KILL);
+
+    let (_, client) = &voters[(first_leader + 1) % 3];
+    let page = client.await_reply(history, |page| {
+        let leaders = Vec::from_iter(epochs(&page.body).into_iter().map(|(_, id)| id));
+        leaders.first() != Some(&first_leader) && leaders.contains(&first_leader)
+    });
+    for (offset, leader) in epochs(&page.body) {
+        let sentence = format!("Controller {leader} led this epoch.");
+        let header = format!(" · leader then: controller {leader}");
+        shows(client, &format!("at={offset}"), &[&sentence, &header]);
+    }
+}
+
+#[test]
+fn tables_show_no_healthy_state_without_a_quorum() {
+    let (kraftd, _) = start_with_orders();
+    let (_observer, client) = observe(&kraftd);
+    client.await_reply("/", |page| text_of(&page.body).contains("1 active"));
+
+    kraftd.server.signal(Signal::KILL);
+    client.await_reply("/", |page| {
+        text_of(&page.body).contains("Brokers11 unknown")
+    });
+    for (view, state) in [
+        ("brokers", "unknown, was active"),
+        ("topics", "unknown, was online"),
+        ("topic&name=orders", "unknown, was online"),
+        ("broker&name=7", "unknown, was online"),
+    ] {
+        shows(&client, &format!("view={view}"), &[state]);
+    }
+    for (term, count) in [("online", 0), ("unknown", 1)] {
+        assert_eq!(rows(&client, &format!("view=topics&q={term}")).len(), count);
+    }
+    let offline = "view=partitions&state=offline";
+    shows(&client, offline, &["the present number is unknown"]);
+}
+
+#[test]
 fn full_check_of_a_broker_says_yes_on_its_page() {
     let (kraftd, client) = start("");
     add_broker(&kraftd, "a");
@@ -187,6 +345,17 @@ fn full_check_of_a_broker_says_yes_on_its_page() {
     create(&kraftd, ["t"]);
     let page = client.await_text(&format!("/?{check}"), "2 partitions would go offline");
     assert!(!text_of(&page.body).contains(reason));
+}
+
+#[test]
+fn full_check_of_a_fenced_broker_says_yes_too() {
+    let (kraftd, client) = start("");
+    let heartbeat = add_broker(&kraftd, "a");
+    kraftd.call(1, &heartbeat.with_want_fence(true));
+    client.await_text("/?view=broker&name=7", ">fenced<");
+
+    let check = link(&client, "view=broker&name=7", "Run a full check");
+    shows(&client, &check, &["Yes checked at "]);
 }
 
 #[test]
@@ -357,15 +526,7 @@ fn observer_keeps_a_possible_loss_while_changes_arrive() {
     assert_eq!(kraftd.call(0, &request).error_code, 0);
     add_broker(&kraftd, "a");
 
-    let (dir, (client, line)) = (tempfile::tempdir().unwrap(), Client::new(""));
-    std::fs::write(dir.path().join("file"), line).unwrap();
-    let controller = format!("{HOST}:{}", kraftd.node.port);
-    let observer = serve(
-        program::kraftd(&["observe", "--dir", "data", "--command-config", "file"])
-            .args(["--bootstrap-controller", &controller])
-            .current_dir(&dir),
-    );
-    observer.output.await_line("HTTP listens");
+    let (_observer, client) = observe(&kraftd);
     client.await_text("/", "Possible loss");
 
     for ms in 60_000..60_100 {

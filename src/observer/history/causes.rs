@@ -14,7 +14,7 @@ use kraftd_core::records::audit::Audit;
 use kraftd_core::records::comparison::Doubt;
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::{count, examples, form, list};
-use kraftd_core::types::{Offset, OneLine, Timestamp, quote};
+use kraftd_core::types::{Offset, OneLine, Timestamp, Uuid, quote};
 use kraftd_diagnosis::Severity;
 use smallvec::SmallVec;
 
@@ -29,6 +29,10 @@ const GROUP_MS: u64 = 2_000;
 /// The controller writes a large change of a broker in slices of more changes than this. Only the
 /// first or the last slice has the broker's record.
 const SLICED_CHANGES_MIN: usize = 1_000;
+/// A line keeps this much of each value for the page's search, whose terms are no longer.
+const SEARCHED_VALUE_BYTES_MAX: usize = 2_048;
+/// A line takes no further values beyond this size, because a node keeps thousands of lines.
+const SEARCHED_BYTES_MAX: usize = 4_096;
 const PARTITION_KIND: &str = "partition";
 
 /// The topic or broker that a [`Sentence`] starts with.
@@ -143,11 +147,18 @@ pub struct Line {
     /// The kind of the causing change, or `partition` if the line has no cause.
     pub kind: &'static str,
     pub sentence: Sentence,
+    /// The [values of the cause](Change::searched_values), within limits. A node can keep a line
+    /// longer than its event.
+    pub searched_values: Vec<String>,
+    /// The id of the topic that the cause has created or deleted.
+    pub topic_id: Option<Uuid>,
     pub by: Option<Arc<Audit>>,
     /// How many of the effects are elections that may have lost messages. The sentence names them.
     pub unclean: usize,
     /// A client has requested the change, but the log does not say which.
     pub lacks_requester: bool,
+    /// The cause is a feature level or a default of all brokers.
+    pub is_cluster_wide: bool,
     /// The severity of the line, if it has a fencing, an offline partition or an unclean election.
     pub harm: Option<Severity>,
     /// How many changes of partitions the line has. One change can have two effects.
@@ -162,6 +173,26 @@ impl Line {
     /// Whether the line begins with a cause. If not, it has only changes of partitions.
     pub fn has_cause(&self) -> bool {
         self.kind != PARTITION_KIND
+    }
+
+    /// The memory that the values for the search take.
+    pub fn searched_bytes(&self) -> usize {
+        self.searched_values.iter().map(String::len).sum()
+    }
+
+    fn add_searched_values(&mut self, change: &Change) {
+        let mut bytes = self.searched_bytes();
+        for value in change.searched_values() {
+            if bytes >= SEARCHED_BYTES_MAX {
+                break;
+            }
+
+            let kept = value[..value.floor_char_boundary(SEARCHED_VALUE_BYTES_MAX)].to_owned();
+            if !self.searched_values.contains(&kept) {
+                bytes += kept.len();
+                self.searched_values.push(kept);
+            }
+        }
     }
 
     /// Whether `filter` selects all changes that this line counts. A line does not record its
@@ -216,11 +247,17 @@ impl Draft {
 
     /// Fills the line from the change that it begins with.
     fn describe(&mut self, change: &Change) {
-        use Change::{Acl, Broker, Config, Partition, Quota, Scram, Topic};
+        use Change::{Acl, Broker, Config, Feature, Partition, Quota, Scram, Topic};
 
         let line = &mut self.line;
         line.kind = change.kind();
         line.sentence = Sentence::of(change);
+        line.add_searched_values(change);
+        line.topic_id = change.topic_id();
+        line.is_cluster_wide = match change {
+            Config(config) => config.resource == ConfigResource::all_brokers(),
+            other => matches!(other, Feature(..)),
+        };
         line.is_unknown = change.is_unknown();
         line.lacks_requester = line.by.is_none()
             && matches!(
@@ -293,6 +330,7 @@ impl Draft {
             && next.are_set == own.are_set
         {
             own.add(next);
+            self.line.add_searched_values(&event.change);
             (self.line.offset, self.line.time) = (event.offset, event.time);
             return true;
         }

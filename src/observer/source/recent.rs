@@ -120,7 +120,7 @@ impl Kept {
     }
 
     fn add_line(&mut self, line: Line) {
-        let bytes = line.sentence.rest.len();
+        let bytes = line.sentence.rest.len() + line.searched_bytes();
         let ring = self.lines.entry(line.kind).or_default();
         if let Some(oldest) = ring.push(Arc::new(line), bytes) {
             self.lines_from = self.lines_from.max(oldest.offset.next());

@@ -5,6 +5,7 @@
 
 mod definition;
 mod json;
+mod values;
 mod words;
 
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
@@ -21,6 +22,7 @@ use kraftd_core::types::{Epoch, NodeId, Offset, PartitionId, Uuid};
 use serde_json::Value;
 
 pub use self::definition::Definition;
+pub use self::values::{config_time, quota_names, shown_quota};
 pub use self::words::{Style, is_shortened};
 use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 

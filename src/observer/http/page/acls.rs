@@ -1,7 +1,5 @@
 //! ACLs: the list, those of a topic, and who may do what with it.
 
-use std::collections::HashSet;
-
 use kraftd_core::controller::security::authorize::{ALLOW, Resource, WILDCARD};
 use kraftd_core::image::Acl;
 use kraftd_core::types::format::{clock, count};
@@ -10,10 +8,12 @@ use kraftd_diagnosis::access::{Answer, describe_acl, parse_principal};
 use maud::{Html, html};
 
 use super::request::Page;
+use super::search::{Rank, Values};
 use super::table::{Size, Table};
 use super::words::{optional, state, text};
 use crate::observer::http::permission;
 use crate::observer::http::query::Query;
+use crate::observer::tree::names;
 
 const EVERYONE: &str = "User:*";
 const TOPIC_OPERATIONS: [&str; 8] = [
@@ -41,43 +41,70 @@ const NO_ACL_CHOICES: [(&str, &str); 3] =
     [("", "not stated"), ("true", "true"), ("false", "false")];
 const NOTES_MAX: usize = 20;
 
-fn about_topic<'a>(page: &'a Page<'_>, name: &'a str) -> impl Iterator<Item = &'a Acl> {
-    let (topic_type, _) = Resource::Topic(name).type_and_name();
-    page.image.acls().matching(topic_type, name)
+fn describe(acl: &Acl, values: &mut Values<'_>) {
+    values.name(&acl.resource_name);
+    values.name(&acl.principal);
+    if let Some((_, user)) = acl.principal.split_once(':') {
+        values.name(user);
+    }
+
+    values.add(describe_acl(acl));
+    values.add(&acl.host);
+    values.add_all([
+        names::acl_permission(acl.permission_type),
+        names::acl_operation(acl.operation),
+        names::acl_resource_type(acl.resource_type),
+        names::acl_pattern_type(acl.pattern_type),
+    ]);
+}
+
+/// Whether an ACL matches one of these topics, whose names are sorted.
+fn matches_any(acl: &Acl, topics: &[&str]) -> bool {
+    // If any name begins with the ACL's name, the first one that is not smaller does. The wildcard
+    // is smaller than every name that a topic can have.
+    let first = topics.partition_point(|name| *name < acl.resource_name.as_str());
+    let (topic_type, _) = Resource::Topic("").type_and_name();
+    acl.resource_type == topic_type && topics.get(first).is_some_and(|name| acl.matches_name(name))
 }
 
 /// The list of ACLs. A search also finds the entries that apply to a found topic or principal
 /// without naming it.
 pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
     let acls = page.image.acls();
-    let term = page.search().trim();
-    let matches = |text: &str| page.has_term(text);
+    let term = &page.term;
     if term.is_empty() || acls.by_id().is_empty() {
         return table(page, size, Html::default(), acls.in_order());
     }
 
     let topics = page.image.topics_unordered().map(|topic| topic.name());
-    let topics = topics.filter(|name| matches(name));
-    let of_topics: HashSet<&Acl> = topics.flat_map(|name| about_topic(page, name)).collect();
-    let is_principal = parse_principal(term).is_ok()
-        || acls.in_order().any(|acl| matches(&acl.principal))
-        || page.image.scram().keys().any(|(user, _)| matches(user));
-    let found = acls.in_order().filter(|acl| {
-        matches(&describe_acl(acl))
-            || (is_principal && acl.principal == EVERYONE)
-            || (acl.resource_name != WILDCARD && acl.matches_name(term))
-            || of_topics.contains(acl)
-    });
+    let mut topics = Vec::from_iter(topics.filter(|name| term.is_in(name)));
+    topics.sort_unstable();
+    let is_principal = parse_principal(term.as_typed()).is_ok()
+        || acls.in_order().any(|acl| term.is_in(&acl.principal))
+        || page.image.scram().keys().any(|(user, _)| term.is_in(user));
+
+    let mut found = Vec::new();
+    for acl in acls.in_order() {
+        let is_of_found_topic = matches_any(acl, &topics);
+        // Such an entry decides about the searched name as much as one that has it.
+        let covers_term = (is_principal && acl.principal == EVERYONE)
+            || (acl.is_prefixed() && term.starts_with(&acl.resource_name))
+            || (is_of_found_topic && acl.resource_name == WILDCARD);
+        let implied_rank = (covers_term || is_of_found_topic).then_some(Rank::OtherValue);
+        let Some(rank) = term.rank(|values| describe(acl, values)).or(implied_rank) else {
+            continue;
+        };
+
+        // The entries of the exact name come first. A denial overrides the others, so a short list
+        // must have it, and also one that covers the name.
+        let allows = acl.permission_type == ALLOW;
+        let is_urgent = rank.is_whole_name() || (covers_term && !allows);
+        found.push(((!is_urgent, allows, rank), acl));
+    }
+    found.sort_by_key(|(order, _)| *order);
 
     let note = html! { "including matching prefixed and wildcard ACLs" };
-    table(page, size, note, denials_first(found))
-}
-
-/// Puts the denials first. A denial overrides the other ACLs, so a short list must have it.
-fn denials_first<'a>(acls: impl Iterator<Item = &'a Acl>) -> Vec<&'a Acl> {
-    let mut acls = Vec::from_iter(acls);
-    acls.sort_by_key(|acl| acl.permission_type == ALLOW);
-    acls
+    table(page, size, note, found.into_iter().map(|(_, acl)| acl))
 }
 
 fn table<'a>(
@@ -107,8 +134,13 @@ pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Html {
     let all = page.to("acls").with("q", name);
     let note = html! { "that match this topic · " a href=(all.link()) { "Search ACLs" } };
 
+    // A denial overrides the other ACLs, so a short list must have it.
+    let (topic_type, _) = Resource::Topic(name).type_and_name();
+    let mut acls = Vec::from_iter(page.image.acls().matching(topic_type, name));
+    acls.sort_by_key(|acl| acl.permission_type == ALLOW);
+
     html! {
-        (table(page, Size::Fixed, note, denials_first(about_topic(page, name))))
+        div #acls { (table(page, Size::Fixed, note, acls)) }
         @if !page.is_past() {
             section data-key="Access" {
                 (form(page, name))

@@ -3,17 +3,23 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{clock, count, number};
+use kraftd_diagnosis::Scope;
 use maud::{Html, html};
 
 use super::request::Page;
-use super::table::{Size, Table};
-use super::undo;
+use super::search::Values;
+use super::table::{Size, Table, VisibleItems};
 use super::words::{ago, is_empty, optional, prose, sentence, state, text};
-use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, is_noise, requester};
+use super::{recent_changes, undo};
+use crate::observer::history::causes::{
+    Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester,
+};
 use crate::observer::history::feed::Event;
 use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
+use crate::observer::source::client_changes::inherited_changes;
 use crate::observer::source::past::Start;
 
 const FEED_ENTRIES: usize = 14;
@@ -27,6 +33,33 @@ fn change(page: &Page<'_>, line: &Line) -> Html {
 
 /// The lines of the history up to the shown offset, the newest first.
 fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
+    let mut lines = own_lines(page, filter);
+    lines.extend(inherited_lines(page, filter).into_iter().map(Arc::new));
+    lines.sort_by_key(|line| line.offset);
+    lines.reverse();
+    lines
+}
+
+/// The lines of the cluster-wide changes that apply to the filter's topic or broker. Its recent
+/// changes list them, and link to this history.
+fn inherited_lines(page: &Page<'_>, filter: &Filter) -> Vec<Line> {
+    let scope = match (&filter.topic, filter.broker) {
+        (Some(name), None) if page.image.topic_by_name(name).is_some() => Scope::Topic(name),
+        (None, Some(id)) if page.image.broker(NodeId(id)).is_some() => Scope::Broker(id),
+        _ => return Vec::new(),
+    };
+    let of_kinds = Filter {
+        kinds: filter.kinds.clone(),
+        ..Filter::ALL
+    };
+
+    let mut events = recent_changes::change_log(page).events;
+    events.retain(|event| event.offset <= page.metadata.provenance.offset);
+    Causes::lines(&of_kinds, inherited_changes(&events, page.image, scope))
+}
+
+/// The lines that `kraftd history` prints for `filter`, up to the shown offset.
+fn own_lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
     let end = page.metadata.provenance.offset;
     // The last line of a live page may have grown since its image.
     let is_shown =
@@ -37,7 +70,7 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
             topic: None,
             ..filter.clone()
         };
-        let lines = history.lines.iter().rev();
+        let lines = history.lines.iter();
         let wanted = lines.filter(|line| is_shown(line) && line.is_within(&rest_of_filter));
         return wanted.cloned().collect();
     }
@@ -57,8 +90,6 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
     let parts = Vec::from_iter(parts.flat_map(|part| Causes::lines(filter, part.iter().copied())));
 
     lines.extend(parts.into_iter().map(Arc::new));
-    lines.sort_by_key(|line| line.offset);
-    lines.reverse();
     lines
 }
 
@@ -120,6 +151,16 @@ fn offset_link(page: &Page<'_>, line: &Line) -> Html {
     }
 }
 
+fn undo_link(page: &Page<'_>, line: &Line, filter: &Filter) -> Html {
+    // The undo of a topic's changes leaves out what the topic only inherits.
+    let filter = if line.is_cluster_wide {
+        &Filter::ALL
+    } else {
+        filter
+    };
+    undo::link_of_line(page, line, filter)
+}
+
 /// The newest changes of the cluster, of a topic or of a broker.
 pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Html {
     let topic = filter.topic.as_deref();
@@ -155,7 +196,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Html {
                         small {
                             (ago(line.time, page.now))
                             " · offset " (offset_link(page, line))
-                            @let undo = undo::link_of_line(page, line, filter);
+                            @let undo = undo_link(page, line, filter);
                             @if !is_empty(&undo) { " · " (undo) }
                         }
                         (change(page, line))
@@ -205,6 +246,16 @@ fn selection(page: &Page<'_>, filter: &Filter) -> Html {
     }
 }
 
+/// Adds a sentence as the page shows it, which is without the escapes of a command's output.
+fn describe_sentence(sentence: &Sentence, values: &mut Values<'_>) {
+    let rest = &sentence.rest;
+    match &sentence.subject {
+        Subject::None => values.add(rest),
+        Subject::Topic(name) => values.add(format_args!("{name}{rest}")),
+        Subject::Broker(id) => values.add(format_args!("broker {id}{rest}")),
+    }
+}
+
 pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
     let lines = lines(page, filter);
     let columns = [
@@ -222,17 +273,28 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
 
     let time = |line: &Line| clock(line.time, page.now);
     let who = |line: &Line| line.by.as_deref().map(requester);
+    // The order stays that of the log, however well a line matches.
     let found = lines.iter().filter(|line| {
-        // A number in the search of all tables is more likely an id than a part of a time.
-        page.finds(|| format!("{} {}", line.sentence, who(line).unwrap_or_default()))
-            || (size == Size::Full
-                && page.finds(|| format!("{} {}", time(line), number(line.offset))))
+        page.term.finds(|values| {
+            describe_sentence(&line.sentence, values);
+            values.add_all(&line.searched_values);
+            values.add_all(who(line));
+            if let Some(id) = line.topic_id {
+                values.id(id);
+            }
+
+            // A number in the search of all tables is more likely an id than a part of a time.
+            if size == Size::Full {
+                values.add(time(line));
+                values.number(line.offset);
+            }
+        })
     });
     table.render(page, found, |line| {
         [
             text(time(line)),
             offset_link(page, line),
-            html! { (change(page, line)) " " (undo::link_of_line(page, line, filter)) },
+            html! { (change(page, line)) " " (undo_link(page, line, filter)) },
             optional(who(line).map(text)),
         ]
     })
@@ -241,26 +303,19 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
 pub(super) fn until_now(page: &Page<'_>) -> Html {
     let before = page.metadata;
     let now = page.reader.now();
-    let visible = page.rows(Size::Full);
 
-    let mut rows = Vec::new();
-    let mut total = 0;
+    let mut visible = VisibleItems::new(page, Size::Full);
     let compared = before.changes_to(&now).each(&mut |change| {
-        let row = || {
-            let verb = change.verb();
-            let kind = change.kind();
-            let path = change.path();
-            format!("{verb} {kind} {} {path}", Sentence::of(&change))
-        };
-        if !is_noise(&change) && page.finds(row) {
-            if visible.contains(&total) {
-                let verb = html! { span.change.(change.verb()) { (change.verb()) } };
-                let words = html! {
-                    (sentence(page, &Sentence::of(&change))) (undo::whole_values(&change))
-                };
-                rows.push([verb, text(change.kind()), words]);
+        let describe = |values: &mut Values<'_>| {
+            describe_sentence(&Sentence::of(&change), values);
+            values.add_all(change.searched_values());
+            values.add_all([change.verb(), change.kind(), &change.path()]);
+            if let Some(id) = change.topic_id() {
+                values.id(id);
             }
-            total += 1;
+        };
+        if !is_noise(&change) && page.term.finds(describe) {
+            visible.push(change);
         }
         Ok(())
     });
@@ -271,5 +326,12 @@ pub(super) fn until_now(page: &Page<'_>) -> Html {
     Table::new("Differences", Size::Full, columns)
         .keyed_by(3)
         .note(format!("from offset {from} to {to}"))
-        .render_rows(page, &rows, total)
+        .render_visible(page, visible, |change| {
+            let words = sentence(page, &Sentence::of(&change));
+            [
+                html! { span.change.(change.verb()) { (change.verb()) } },
+                text(change.kind()),
+                html! { (words) (undo::whole_values(&change)) },
+            ]
+        })
 }

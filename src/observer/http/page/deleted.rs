@@ -18,17 +18,24 @@ use crate::observer::history::undo::deletion;
 /// The table of the deleted topics that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Html {
     let mut seen = BTreeSet::new();
-    let mut found = Vec::new();
+    let mut deletions = Vec::new();
     for event in page.earlier_events() {
         if let Change::Topic(name, definitions) = &event.change
             && definitions.after.is_none()
-            && page.has_term(name)
             && page.image.topic_by_name(name).is_none()
             && seen.insert(name)
         {
-            found.push((name, event));
+            deletions.push((name, event));
         }
     }
+
+    let found = page.term.select(deletions, |(name, event), values| {
+        values.name(name);
+        values.add_all(event.by.as_deref().map(requester));
+        if let Some(id) = event.change.topic_id() {
+            values.id(id);
+        }
+    });
     if found.is_empty() {
         return Html::default();
     }

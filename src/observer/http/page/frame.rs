@@ -125,7 +125,7 @@ fn lost(page: &Page<'_>) -> Html {
 
 fn header(page: &Page<'_>) -> Html {
     let status = &page.facts.status;
-    let leader = status.leader.filter(|id| *id != status.node_id);
+    let leader = page.leader();
     let host = |id| {
         let voter = status.voters.iter().find(|voter| voter.id == id)?;
         Some(voter.address.as_ref()?.rsplit_once(':')?.0)
@@ -164,8 +164,11 @@ fn header(page: &Page<'_>) -> Html {
                     @if status.followed_files.is_some() { "read from a log directory" }
                     @else if status.broker_access_state.is_some() { "seen through the brokers" }
                     @else if status.is_observer { "seen by an observer" }
+                    @else if page.is_past() { "seen by controller " (status.node_id.0) }
                     @else { "seen by controller " (status.node_id.0) ", " (status.role.as_str()) }
-                    @if let Some(id) = leader {
+                    @if page.is_past() {
+                        @if let Some(id) = leader { " · leader then: controller " (id.0) }
+                    } @else if let Some(id) = leader.filter(|id| *id != status.node_id) {
                         " · "
                         a href={ "?view=quorum#voter-" (id.0) } data-host=[other_host(id)] {
                             "leader: controller " (id.0)

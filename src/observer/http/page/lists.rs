@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::controller::configs::own::PLACEHOLDER_BROKER;
-use kraftd_core::image::QuotaEntity;
 use kraftd_core::image::configs::{BROKER, TOPIC};
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
-use kraftd_core::types::format::{clock, number};
+use kraftd_core::types::format::clock;
 use kraftd_core::types::{MetadataVersion, NodeId};
 use maud::{Html, html};
 
 use super::request::Page;
+use super::search::Values;
 use super::table::{Size, Table};
-use super::words::{config_time, config_value, optional, text};
+use super::words::{config_value, optional, text};
 use super::{undo, verdict};
-use crate::observer::history::change::Change;
+use crate::observer::history::change::{Change, quota_names, shown_quota};
 use crate::observer::tree::names;
 use crate::observer::tree::secrets::{REDACTED, is_secret_config};
 
@@ -41,12 +41,13 @@ impl ConfigRow<'_> {
         }
     }
 
-    fn words(&self) -> String {
-        let Self { key, value, .. } = self;
-        let time = config_time(key, value).map(|time| format!(" ({time})"));
-        let time = time.unwrap_or_default();
-        let (kind, resource) = (self.kind_name(), self.resource_name());
-        format!("{kind} {resource} {key} {value}{time}")
+    fn describe(&self, values: &mut Values<'_>) {
+        let kind = self.kind_name();
+        values.name(self.resource_name());
+        values.name(self.key);
+        values.add(format_args!("{kind} {}", self.resource_name()));
+        values.add(kind);
+        values.config(self.key, self.value);
     }
 
     fn resource_link(&self, page: &Page<'_>) -> Html {
@@ -83,7 +84,6 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Html {
             },
         })
     });
-    let found = rows.filter(|row| page.finds(|| row.words()));
 
     let columns = [
         "Type|dim wide",
@@ -93,7 +93,7 @@ pub(super) fn configs(page: &Page<'_>, size: Size) -> Html {
         "Changed|name dim wide sparse",
     ];
     let table = Table::new("Configs", size, columns).keyed_by(3);
-    table.render(page, found, |row| {
+    table.render_found(page, rows, ConfigRow::describe, |row| {
         [
             text(row.kind_name()),
             row.resource_link(page),
@@ -115,15 +115,24 @@ pub(super) fn features(page: &Page<'_>, size: Size) -> Html {
         levels.insert(KRAFT_VERSION.to_owned(), level);
     }
 
-    let table = Table::new("Features", size, ["Name|mono", "Level|n", "Release"]);
-    table.render_found(page, "feature", levels, |(name, level)| {
+    let rows = levels.into_iter().map(|(name, level)| {
         let version = match name.as_str() {
             METADATA_VERSION => MetadataVersion::from_level(level),
             _ => None,
         };
-        let release = optional(version.map(MetadataVersion::name));
-        [text(name), text(level), release]
-    })
+        (name, level, version.map(MetadataVersion::name))
+    });
+    Table::new("Features", size, ["Name|mono", "Level|n", "Release"]).render_found(
+        page,
+        rows,
+        |(name, level, release), values| {
+            values.name(name);
+            values.add(format_args!("feature {name}={level}"));
+            values.add(level);
+            values.add_all(release.map(|release| format!("{name}={release}")));
+        },
+        |(name, level, release)| [text(name), text(level), optional(release)],
+    )
 }
 
 /// Renders the findings about an upgrade of `metadata.version`, or a line that there is none.
@@ -146,39 +155,55 @@ pub(super) fn upgrade_findings(page: &Page<'_>) -> Html {
 }
 
 pub(super) fn quotas(page: &Page<'_>, size: Size) -> Html {
-    let cells = |(entity, key, value): (&QuotaEntity, &String, f64)| {
-        let value = if value.fract() == 0.0 {
-            number(value)
-        } else {
-            value.to_string()
-        };
-        [names::quota_entity(entity), key.clone(), value]
-    };
-
     let quotas = page.image.quotas().iter();
     let rows = quotas
         .flat_map(|(entity, values)| values.iter().map(move |(key, value)| (entity, key, *value)));
-    let found = rows.filter(|row| page.finds(|| cells(*row).join(" ")));
 
     let table = Table::new("Quotas", size, ["Entity|name", "Config|mono", "Value|n"]).keyed_by(2);
-    table.render(page, found, |row| cells(row).map(text))
+    table.render_found(
+        page,
+        rows,
+        |(entity, key, value), values| {
+            for name in quota_names(entity) {
+                values.name(name);
+            }
+            values.add(names::quota_entity(entity));
+            values.config(key, &value.to_string());
+            values.config(key, &shown_quota(*value));
+        },
+        |(entity, key, value)| {
+            [names::quota_entity(entity), key.clone(), shown_quota(value)].map(text)
+        },
+    )
 }
 
 pub(super) fn users(page: &Page<'_>, size: Size) -> Html {
-    // ACLs and requesters name a user as a principal.
-    let found = page.image.scram().keys().filter(|(user, mechanism)| {
-        page.finds(|| format!("User:{user} {}", names::scram_mechanism(*mechanism)))
-    });
+    let keys = page.image.scram().keys();
+    let rows = keys.map(|(user, mechanism)| (user, names::scram_mechanism(*mechanism)));
 
     let table = Table::new("Users", size, ["Name|name", "Mechanism"]).keyed_by(2);
-    table.render(page, found, |(user, mechanism)| {
-        [text(user), text(names::scram_mechanism(*mechanism))]
-    })
+    table.render_found(
+        page,
+        rows,
+        |(user, mechanism), values| {
+            values.name(user);
+            // ACLs and requesters name a user as a principal.
+            values.name(format_args!("User:{user}"));
+            values.add(mechanism);
+        },
+        |(user, mechanism)| [text(user), text(mechanism)],
+    )
 }
 
 pub(super) fn tokens(page: &Page<'_>, size: Size) -> Html {
     let table = Table::new("Delegation tokens", size, ["Id|mono", "Expires"]).in_view("tokens");
-    table.render_found(page, "token", page.image.tokens().iter(), |(id, token)| {
-        [text(id), text(clock(token.expires_at, page.now))]
-    })
+    table.render_found(
+        page,
+        page.image.tokens().iter(),
+        |(id, _), values| {
+            values.name(id);
+            values.add(format_args!("token {id}"));
+        },
+        |(id, token)| [text(id), text(clock(token.expires_at, page.now))],
+    )
 }

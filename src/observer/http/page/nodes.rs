@@ -2,18 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::image::{Broker, BrokerPhase, Endpoint, FeatureRange};
+use kraftd_core::image::{Broker, BrokerPhase, Controller, Endpoint, FeatureRange};
 use kraftd_core::node::Replica;
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::format::{age_ms, clock, count, duration, list, number};
 use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{MetadataVersion, NodeId, Timestamp};
-use kraftd_diagnosis::Severity::{self, Critical, Degraded, Healthy};
+use kraftd_diagnosis::Severity::{self, Critical, Degraded};
 use kraftd_diagnosis::facts::meter::Urgency as _;
 use kraftd_diagnosis::{Check, Scope, Subject, Verdict, health};
 use maud::{Html, html};
 
-use super::request::Page;
+use super::request::{Page, UNKNOWN};
+use super::search::Values;
 use super::table::{Size, Table};
 use super::words::{address, ago, is_blank, optional, prose, state, text};
 use super::{changes, partitions, protections, verdict};
@@ -36,6 +37,9 @@ const BROKER_COLUMNS: [&str; 12] = [
     "Supports|dim widest",
 ];
 
+const ACTIVE: &str = "active";
+const SHUTTING_DOWN: &str = "shutting down";
+
 const NO_VOTERS: &str = "A log directory does not show whether the voters are running. To query \
                          them, use `kraftd quorum --bootstrap-controller HOST:PORT`.";
 
@@ -56,11 +60,34 @@ fn listeners(endpoints: &[Endpoint]) -> Html {
     }
 }
 
-/// The table of the quorum. Nothing for an earlier state: the log does not record the progress of
-/// replicas.
+fn describe_listeners(endpoints: &[Endpoint], values: &mut Values<'_>) {
+    for endpoint in endpoints {
+        values.name(&endpoint.host);
+        values.name(endpoint.address());
+    }
+}
+
+/// Renders the section of the quorum with a sentence in place of its table. A search leaves it out.
+fn quorum_without_table(size: Size, note: &Html, sentence: &str) -> Html {
+    html! {
+        @if size != Size::Matches {
+            section {
+                div.head { h2 { "Quorum" } span.note { (note) } }
+                p.answer.dim { span { (prose(sentence)) } }
+            }
+        }
+    }
+}
+
 pub(super) fn quorum(page: &Page<'_>, size: Size) -> Html {
     if page.is_past() {
-        return Html::default();
+        let note = html! { "epoch " (number(page.metadata.provenance.epoch)) };
+        let leader = match page.leader() {
+            Some(id) => format!("Controller {id} led this epoch."),
+            None => "The leader at this moment is unknown.".to_owned(),
+        };
+        let sentence = format!("{leader} The log does not record the state of the voters.");
+        return quorum_without_table(size, &note, &sentence);
     }
 
     let status = &page.facts.status;
@@ -73,14 +100,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Html {
         " · kraft.version " (status.kraft_version)
     };
     if status.followed_files.is_some() {
-        return html! {
-            @if size != Size::Matches {
-                section {
-                    div.head { h2 { "Quorum" } span.note { (note) } }
-                    p.answer.dim { span { (prose(NO_VOTERS)) } }
-                }
-            }
-        };
+        return quorum_without_table(size, &note, NO_VOTERS);
     }
 
     // Only the full table lists the brokers among the observers.
@@ -105,60 +125,102 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Html {
     if size == Size::Preview {
         table.foot = protections::summary(page);
     }
-    let cells = |(node, kind)| replica(page, node, kind);
-    table.render_found(page, "node", replicas, cells)
+    table.render_found(
+        page,
+        replicas,
+        |(node, kind), values| describe_replica(page, node, kind, values),
+        |(node, kind)| replica(page, node, kind),
+    )
+}
+
+/// The role or the fault of a replica. It has no severity if nothing is known of its health.
+fn role<'a>(page: &Page<'a>, replica: &Replica, kind: &'a str) -> (Option<Severity>, &'a str) {
+    let status = &page.facts.status;
+    let id = replica.id;
+    let fine = page.fine();
+    let (of_fault, of_self) = match status.leader {
+        Some(_) => (Degraded, fine),
+        None => (Critical, Degraded),
+    };
+
+    match health::replica_fault(status, replica) {
+        Some(fault) => (Some(of_fault), fault.state.label()),
+        None if status.leader == Some(id) => (Some(fine), "leader"),
+        None if id == status.node_id => (Some(of_self), status.role.as_str()),
+        None if replica.last_fetch.is_none() => (None, kind),
+        None if kind == "voter" => (Some(fine), "follower"),
+        None => (Some(fine), page.image.broker(id).map_or(kind, |_| "broker")),
+    }
+}
+
+/// How far a replica is behind the leader, in records and in time.
+fn lag(page: &Page<'_>, replica: &Replica) -> Option<String> {
+    let status = &page.facts.status;
+    if status.leader == Some(replica.id) {
+        return None;
+    }
+
+    let records = number(health::reported_progress(status, replica).lag?);
+    match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {
+        Some(ms) => Some(format!("{records} ({})", duration(ms))),
+        None => Some(records),
+    }
+}
+
+/// The newest `metadata.version` that a controller or a broker supports.
+fn supported_by(page: &Page<'_>, id: NodeId) -> Option<String> {
+    match page.image.controllers().get(&id) {
+        Some(controller) => supported(&controller.features),
+        None => supported(&page.image.broker(id)?.features),
+    }
+}
+
+fn describe_replica(page: &Page<'_>, replica: &Replica, kind: &str, values: &mut Values<'_>) {
+    let id = replica.id;
+    let (_, role) = role(page, replica, kind);
+    values.name(id);
+    values.name(format_args!("node {id}"));
+    values.name(format_args!("{kind} {id}"));
+
+    values.add(role);
+    values.add_all(&replica.address);
+    values.add_all(page.facts.implementation(id));
+    values.add_all(lag(page, replica));
+    values.add_all(supported_by(page, id));
+    values.id(replica.directory_id);
+    if let Some(end) = replica.log_end {
+        values.number(end);
+    }
 }
 
 fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Html; 9] {
     let status = &page.facts.status;
     let id = replica.id;
     let is_leader = status.leader == Some(id);
-    let broker = page.image.broker(id);
+    let is_broker = page.image.broker(id).is_some();
 
-    let (of_fault, of_self) = match status.leader {
-        Some(_) => (Degraded, Healthy),
-        None => (Critical, Degraded),
+    let role = match role(page, replica, kind) {
+        (Some(severity), label @ "leader") => state(severity, html! { b { (label) } }),
+        (Some(severity), label) => state(severity, label),
+        (None, label) => html! { span.state { (label) } },
     };
-    let role = match health::replica_fault(status, replica) {
-        Some(fault) => state(of_fault, fault.state.label()),
-        None if is_leader => state(Healthy, html! { b { "leader" } }),
-        None if id == status.node_id => state(of_self, status.role.as_str()),
-        None if replica.last_fetch.is_none() => html! { span.state { (kind) } },
-        None if kind == "voter" => state(Healthy, "follower"),
-        None => state(Healthy, broker.map_or(kind, |_| "broker")),
-    };
-
-    let (lag_records, fetched) = if is_leader {
-        (None, None)
-    } else {
-        let progress = health::reported_progress(status, replica);
-        (progress.lag, replica.last_fetch)
-    };
-    let lag = lag_records.map(|records| {
-        match health::lag_ms(status, replica).filter(|ms| *ms >= 1_000) {
-            Some(ms) => format!("{} ({})", number(records), duration(ms)),
-            None => number(records),
-        }
-    });
-    let controller = page.image.controllers().get(&id);
-    let features = controller.map(|controller| &controller.features);
-    let features = features.or_else(|| Some(&broker?.features));
+    let fetched = if is_leader { None } else { replica.last_fetch };
     let directory_id = Some(replica.directory_id).filter(|id| !id.is_nil());
 
     [
         html! {
             b id={ (kind) "-" (id.0) } {
-                @if broker.is_some() { (page.broker_link(id.0)) } @else { (id.0) }
+                @if is_broker { (page.broker_link(id.0)) } @else { (id.0) }
             }
         },
         role,
         optional(replica.address.as_deref().map(address)),
         optional(page.facts.implementation(id)),
         optional(replica.log_end.map(number)),
-        optional(lag),
+        optional(lag(page, replica)),
         optional(fetched.map(|time| ago(time, health::report_time(status)))),
         optional(directory_id.map(base64url)),
-        optional(features.and_then(supported)),
+        optional(supported_by(page, id)),
     ]
 }
 
@@ -172,7 +234,14 @@ pub(super) fn controllers(page: &Page<'_>, size: Size) -> Html {
     let table = Table::new("Registered controllers", size, columns).in_view("quorum");
 
     let controllers = page.image.controllers().values();
-    table.render_found(page, "controller", controllers, |controller| {
+    let describe = |controller: &&Controller, values: &mut Values<'_>| {
+        values.name(controller.id);
+        values.name(format_args!("controller {}", controller.id));
+        describe_listeners(&controller.endpoints, values);
+        values.id(controller.incarnation);
+        values.add_all(supported(&controller.features));
+    };
+    table.render_found(page, controllers, describe, |controller| {
         [
             html! { b { (controller.id.0) } },
             listeners(&controller.endpoints),
@@ -180,6 +249,10 @@ pub(super) fn controllers(page: &Page<'_>, size: Size) -> Html {
             optional(supported(&controller.features)),
         ]
     })
+}
+
+fn is_demoted(page: &Page<'_>, id: NodeId) -> bool {
+    page.facts.seen.subject().demoted_brokers().contains(id.0)
 }
 
 /// The severity and the label of a broker's state, which is as bad as the worst finding about it.
@@ -196,12 +269,10 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
         _ if has_problem(Check::BrokerSlow) => (Degraded, "slow"),
         BrokerPhase::ShutDown => (Degraded, "shut down"),
         BrokerPhase::Fenced => (Degraded, "fenced"),
-        BrokerPhase::ShuttingDown => (Degraded, "shutting down"),
+        BrokerPhase::ShuttingDown => (Degraded, SHUTTING_DOWN),
         BrokerPhase::Active if has_problem(Check::BrokerSilent) => (Degraded, "silent"),
-        BrokerPhase::Active if page.facts.seen.subject().demoted_brokers().contains(id.0) => {
-            (page.fine(), "demoted")
-        }
-        BrokerPhase::Active => (page.fine(), "active"),
+        BrokerPhase::Active if is_demoted(page, id) => (page.fine(), page.healthy_label("demoted")),
+        BrokerPhase::Active => (page.fine(), page.healthy_label(ACTIVE)),
     };
 
     // The worst severity is the smallest.
@@ -216,11 +287,16 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Html {
     let sorted: BTreeSet<_> = ids.map(|id| (broker_state(page, id), id)).collect();
 
     let mut labels: Vec<_> = sorted.iter().map(|((_, label), _)| *label).collect();
-    labels.sort_unstable_by_key(|label| (*label == "active", *label));
+    labels.sort_unstable_by_key(|label| (*label == ACTIVE, *label));
     let groups = labels.chunk_by(|a, b| a == b);
     let note = list(groups.map(|group| format!("{} {}", group.len(), group[0])));
     let table = Table::new("Brokers", size, BROKER_COLUMNS).note(note);
-    table.render_found(page, "broker", sorted, |(_, id)| broker(page, id))
+    table.render_found(
+        page,
+        sorted,
+        |(_, id), values| describe_broker(page, *id, values),
+        |(_, id)| broker(page, id),
+    )
 }
 
 /// The broker that the parameter `name` names. The history remains after it was unregistered.
@@ -269,8 +345,12 @@ pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
     })
 }
 
-/// How long a broker has been unfenced at the last record.
+/// How long a broker has been unfenced at the last record. Nothing if it may have stopped since.
 fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
+    if page.is_stale() {
+        return None;
+    }
+
     let metadata = page.metadata;
     page.image.broker(id).filter(|broker| broker.is_active())?;
     let (bound, since) = match metadata.timeline.last_state_event(id.0) {
@@ -281,19 +361,98 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
     Some(format!("{bound}{uptime}"))
 }
 
+/// A value of a broker that can show a fault.
+struct Reading {
+    words: String,
+    is_fault: bool,
+}
+
+impl Reading {
+    fn cell(self) -> Html {
+        if self.is_fault {
+            state(Degraded, self.words)
+        } else {
+            text(self.words)
+        }
+    }
+}
+
 /// The usage of the broker's fullest volume. Nothing for an earlier state.
-fn disk(page: &Page<'_>, id: NodeId) -> Option<Html> {
+fn disk(page: &Page<'_>, id: NodeId) -> Option<Reading> {
     if page.is_past() {
         return None;
     }
 
     let disks = page.cluster.brokers.get(&id.0)?.disks.value()?;
     let fullest = disks.iter().max_by_key(|disk| disk.percent())?;
-    let level = format!("{} %", fullest.percent());
-    if fullest.is_urgent(page.cluster.quorum.disk_warn_percent(page.image)) {
-        Some(state(Degraded, level))
+    Some(Reading {
+        words: format!("{} %", fullest.percent()),
+        is_fault: fullest.is_urgent(page.cluster.quorum.disk_warn_percent(page.image)),
+    })
+}
+
+/// How many of the broker's log directories are online and offline.
+fn directories(page: &Page<'_>, broker: &Broker) -> Option<Reading> {
+    // A fenced broker reports nothing about its directories.
+    let online = broker.directories.len();
+    if broker.fenced || online == 0 {
+        return None;
+    }
+
+    let load = page.metadata.counts.brokers.get(&broker.id.0);
+    let offline = load.map_or(0, |load| load.offline_directory_count(broker));
+    let words = match offline {
+        // The overview has space only for a failure, and stale metadata can prove only that.
+        0 if page.view().is_empty() || page.is_stale() => return None,
+        0 => format!("{online} online"),
+        _ => format!("{offline} offline, {online} online"),
+    };
+    let is_fault = offline > 0;
+    Some(Reading { words, is_fault })
+}
+
+/// The words that follow the `label` of a broker's state, and the time that ends them.
+fn state_details(page: &Page<'_>, id: NodeId, label: &str) -> Option<(String, Option<Timestamp>)> {
+    if label == UNKNOWN {
+        return Some((format!(", was {ACTIVE}"), None));
+    }
+    if page.image.broker(id).is_some_and(Broker::is_active) && page.view() != "broker" {
+        return None;
+    }
+
+    let (time, event) = page.metadata.timeline.last_state_event(id.0)?;
+    let words = page.facts.seen.subject().describe_event(id.0, event);
+
+    // An event such as "was fenced" would only repeat the label.
+    let is_repetition = words.ends_with(label) || label == SHUTTING_DOWN;
+    if is_repetition {
+        Some((" since ".to_owned(), Some(time)))
     } else {
-        Some(text(level))
+        Some((format!(", {words} at "), Some(time)))
+    }
+}
+
+fn describe_broker(page: &Page<'_>, id: NodeId, values: &mut Values<'_>) {
+    values.name(id);
+    values.name(format_args!("broker {id}"));
+
+    let (_, label) = broker_state(page, id);
+    values.add(label);
+    // What a broker was last is not what it is.
+    if let Some((words, Some(_))) = state_details(page, id, label) {
+        values.add(format_args!("{label}{words}"));
+    }
+
+    if let Some(load) = page.metadata.counts.brokers.get(&id.0) {
+        values.number(load.leader_count);
+        values.number(load.replica_count());
+    }
+    if let Some(broker) = page.image.broker(id) {
+        describe_listeners(&broker.endpoints, values);
+        values.add_all(&broker.rack);
+        values.add_all(supported(&broker.features));
+        let readings = [disk(page, id), directories(page, broker)];
+        values.add_all(readings.into_iter().flatten().map(|reading| reading.words));
     }
 }
 
@@ -310,33 +469,15 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Html; 12] {
         status.heartbeat_ages_ms.get(&id)
     };
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
-    let event = if !broker.is_some_and(Broker::is_active) || page.view() == "broker" {
-        page.metadata.timeline.last_state_event(id.0)
-    } else {
-        None
-    };
     let host = broker.and_then(|broker| broker.endpoints.first());
-
-    // A fenced broker reports nothing about its directories.
-    let directories = broker
-        .filter(|broker| !broker.fenced && !broker.directories.is_empty())
-        // The overview has space only for a failure.
-        .filter(|broker| !page.view().is_empty() || load.offline_directory_count(broker) > 0)
-        .map(|broker| {
-            let online = broker.directories.len();
-            match load.offline_directory_count(broker) {
-                0 => text(format!("{online} online")),
-                offline => state(Degraded, format!("{offline} offline, {online} online")),
-            }
-        });
+    let directories = broker.and_then(|broker| directories(page, broker));
 
     [
         html! { b id={ "broker-" (id.0) } { (page.broker_link(id.0)) } },
         html! {
             (state(severity, label))
-            @if let Some((time, event)) = event {
-                @let words = page.facts.seen.subject().describe_event(id.0, event);
-                span.dim { ", " (words) " at " (clock(time, page.now)) }
+            @if let Some((words, time)) = state_details(page, id, label) {
+                span.dim { (words) @if let Some(time) = time { (clock(time, page.now)) } }
             }
         },
         optional(host.map(|endpoint| html! { span.whole.host { (text(&endpoint.host)) } })),
@@ -345,9 +486,9 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Html; 12] {
         optional(broker.map(|broker| listeners(&broker.endpoints))),
         text(number(load.leader_count)),
         text(number(load.replica_count())),
-        optional(disk(page, id)),
+        optional(disk(page, id).map(Reading::cell)),
         optional(heartbeat.map(|time| ago(time, status.at))),
-        optional(directories),
+        optional(directories.map(Reading::cell)),
         optional(broker.and_then(|broker| supported(&broker.features))),
     ]
 }

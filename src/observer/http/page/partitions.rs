@@ -13,8 +13,9 @@ use kraftd_diagnosis::{Condition, Severity, Since};
 use maud::{Html, html};
 
 use super::request::Page;
+use super::search::{Rank, SEPARATOR, best_first};
 use super::table::{Size, Table};
-use super::words::{optional, state};
+use super::words::{healthy_state, optional, state};
 use crate::observer::http::response::Error;
 
 const COLUMNS: [&str; 4] = [
@@ -23,7 +24,8 @@ const COLUMNS: [&str; 4] = [
     "Leader|n leader",
     "Replicas|name",
 ];
-const ONLINE: &str = "online";
+pub(super) const ONLINE: &str = "online";
+const STALE_NOTE: &str = ", as last known; the present number is unknown";
 const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
     --under-min-isr-partitions lists more, because it includes offline partitions and those with \
     fewer replicas than min.insync.replicas.";
@@ -36,31 +38,80 @@ fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
     conditions.find(|condition| condition.applies(state, min_isr))
 }
 
-/// Whether the row of a partition has the search term, apart from the time of its state.
-pub(super) fn is_found(page: &Page<'_>, found: FoundPartition<'_>) -> bool {
-    page.finds(|| {
-        let label = worst(page, found).map_or(ONLINE, Condition::label);
-        let (name, leader) = (found.topic.name(), found.state.leader());
-        let mut row = format!("{name}-{} {label} {leader}", found.index);
+/// The values of a partition's row, apart from its name and the time of its state. `healthy_label`
+/// is the state of a partition without trouble.
+fn state_values(page: &Page<'_>, found: FoundPartition<'_>, healthy_label: &str) -> String {
+    let label = worst(page, found).map_or(healthy_label, |worst| worst.label());
+    let mut values = label.to_owned();
+    let leader = found.state.leader();
+    if leader >= 0 {
+        let _ = write!(values, "{SEPARATOR}{leader}");
+    }
 
-        for id in found.state.replicas() {
-            let _ = write!(row, " {id}");
-            row.extend(replica_notes(page, found.state, *id).flat_map(|note| [" ", note]));
-        }
-        row
-    })
+    // The replicas are one value, as they are one cell.
+    for (at, id) in found.state.replicas().iter().enumerate() {
+        let _ = write!(values, "{}{id}", if at == 0 { SEPARATOR } else { ' ' });
+        values.extend(replica_notes(page, found.state, *id).flat_map(|note| [" ", note]));
+    }
+    values
 }
 
-/// The partition that a search such as `orders-1` names; nothing for another search.
+/// A function that tells how well a partition matches the filter.
+fn ranking(page: &Page<'_>) -> impl FnMut(FoundPartition<'_>) -> Option<Rank> {
+    let healthy_label = page.healthy_label(ONLINE);
+    let defaults = &page.metadata.counts.default_min_isr;
+    let is_of_topic = page.view() == "topic";
+    // A filter can read a million partitions, and most of them share their state with others.
+    let mut states = ShapeCache::default();
+
+    move |found| {
+        page.term.rank(|values| {
+            let topic = found.topic.name();
+            values.name(topic);
+            values.name(format_args!("{topic}-{}", found.index));
+            // The page of a topic shows only the index.
+            if is_of_topic {
+                values.name(found.index);
+            }
+
+            let min_isr = defaults.with_config(found.topic.config()).topic_override;
+            let describe = || state_values(page, found, healthy_label);
+            values.add(states.get_or_compute(found.state, min_isr, describe));
+        })
+    }
+}
+
+/// The partition that a search such as `orders-1` names; nothing for another search. There are
+/// several if the names of topics differ only in their letter case.
 pub(super) fn named(page: &Page<'_>, _: Size) -> Html {
-    let find = || {
-        let (name, index) = page.search().trim().rsplit_once('-')?;
-        let topic = page.image.topic_by_name(name)?;
-        (page.image).partition(topic.id(), PartitionId(index.parse().ok()?))
+    let parts = page.term.as_typed().rsplit_once('-');
+    let Some((name, Ok(index))) = parts.map(|(name, index)| (name, index.parse())) else {
+        return Html::default();
     };
 
+    let topics = page.image.topics_unordered();
+    let topics = topics.filter(|topic| topic.name().eq_ignore_ascii_case(name));
+    let partition = |topic: TopicRef<'_>| page.image.partition(topic.id(), PartitionId(index));
+    let mut found = Vec::from_iter(topics.filter_map(partition));
+    found.sort_by_key(|found| (found.topic.name() != name, found.topic.name()));
+    if found.is_empty() {
+        return Html::default();
+    }
+
     let table = Table::new("Partitions", Size::Fixed, COLUMNS);
-    html! { @if let Some(found) = find() { (table.render(page, [found], |row| cells(page, row))) } }
+    table.render(page, found, |found| cells(page, found))
+}
+
+pub(super) fn of_topic(page: &Page<'_>, topic: TopicRef<'_>, note: &str) -> Html {
+    let all = topic.found_partitions();
+    if page.term.is_empty() {
+        return table(page, note, all, topic.partition_count());
+    }
+
+    let mut rank_of = ranking(page);
+    let found = best_first(all, |found| rank_of(*found));
+    let total = found.len();
+    table(page, note, found.into_iter(), total)
 }
 
 /// The partitions in the condition that the parameter `state` names.
@@ -70,23 +121,33 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Html, Error> {
     let condition = condition.ok_or_else(|| Error::invalid("Unknown partition state."))?;
 
     let counts = &page.metadata.counts;
+    let mut rank_of = ranking(page);
     let partitions_of = |topic| {
         let min_isr = counts.default_min_isr.with_config(TopicRef::config(topic));
-        topic
-            .found_partitions()
-            .filter(move |found| condition.applies(found.state, min_isr) && is_found(page, *found))
+        let all = topic.found_partitions();
+        all.filter(move |found| condition.applies(found.state, min_isr))
     };
 
     let mut topics = Vec::new();
     let mut total = 0;
     for (topic, own) in counts.troubled_topics() {
-        let count = match own[condition as usize] {
-            1.. if !page.has_term(topic.name()) => partitions_of(topic).count(),
-            all => all,
+        let own_count = own[condition as usize];
+        if own_count == 0 {
+            continue;
+        }
+
+        // If the topic's name matches, all its partitions do, and need not be read.
+        let (count, rank) = match page.term.rank(|values| values.name(topic.name())) {
+            Some(rank) => (own_count, rank),
+            None => {
+                let ranks = partitions_of(topic).filter_map(&mut rank_of);
+                let none = (0, Rank::OtherValue);
+                ranks.fold(none, |(count, best), rank| (count + 1, best.min(rank)))
+            }
         };
         if count > 0 {
             total += count;
-            topics.push((is_internal(topic.name()), topic.name()));
+            topics.push((rank, is_internal(topic.name()), topic.name()));
         }
     }
 
@@ -94,21 +155,28 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Html, Error> {
     page.sort_visible(Size::Full, &mut topics);
     let topics = topics
         .iter()
-        .filter_map(|(_, name)| page.image.topic_by_name(name));
+        .filter_map(|(.., name)| page.image.topic_by_name(name));
     let found = topics.flat_map(partitions_of);
-    let found = found.take(page.rows(Size::Full).end);
+    let found = found.filter(|found| rank_of(*found).is_some());
+
+    // An empty list must not read as an all-clear.
+    let caveat = if page.is_stale() { STALE_NOTE } else { "" };
+    let note = format!("{}{caveat}", condition.label());
     Ok(html! {
-        (table(page, condition.label(), found, total))
+        (table(page, &note, found, total))
         @if condition == Condition::UnderMinIsr { p.aside { (MIN_ISR) } }
     })
 }
 
-/// The partitions with a replica on a broker. Those in trouble come first, the worst at the top.
+/// The partitions with a replica on a broker. Those that the filter names come first, and then
+/// those in trouble, the worst at the top.
 pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Html {
     let defaults = &page.metadata.counts.default_min_isr;
     let mut ranks = ShapeCache::default();
+    let mut named = PartitionList::default();
     let mut lists = <[PartitionList; Condition::ALL.len() + 1]>::default();
-    let limit = page.rows(Size::Full).end;
+    let limit = page.rows_end(Size::Full);
+    let mut match_rank_of = ranking(page);
 
     for found in page.image.partitions_possibly_on(&[id]) {
         let min_isr = defaults.with_config(found.topic.config());
@@ -116,29 +184,30 @@ pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Html {
             let rank = worst(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
             found.state.has_replica(id).then_some(rank)
         });
-        if let Some(rank) = *rank
-            && is_found(page, found)
-        {
-            lists[rank].add(limit, found);
+        let Some(rank) = *rank else { continue };
+        match match_rank_of(found) {
+            Some(match_rank) if match_rank.is_whole_name() => named.add(limit, found),
+            Some(_) => lists[rank].add(limit, found),
+            None => {}
         }
     }
 
-    let found = lists.iter().flat_map(|listed| listed.find_in(page.image));
-    let total = lists.iter().map(|listed| listed.count).sum();
-    let note = "with a replica on this broker";
-    table(page, note, found.take(limit), total)
+    let all = || std::iter::once(&named).chain(&lists);
+    let found = all().flat_map(|listed| listed.find_in(page.image));
+    let total = all().map(|listed| listed.count).sum();
+    table(page, "with a replica on this broker", found, total)
 }
 
-/// Renders a table of partitions. `rows_min` is the total number of rows if `found` ends after the
-/// visible ones, and otherwise 0.
-pub(super) fn table<'a>(
+/// Renders a table of `total` partitions. It reads `found` only up to the end of the shown page.
+fn table<'a>(
     page: &Page<'_>,
     note: &str,
     found: impl Iterator<Item = FoundPartition<'a>>,
-    rows_min: usize,
+    total: usize,
 ) -> Html {
     let mut table = Table::new("Partitions", Size::Full, COLUMNS).note(note);
-    table.rows_min = rows_min;
+    table.rows_min = total;
+    let found = found.take(page.rows_end(Size::Full));
     table.render(page, found, |found| cells(page, found))
 }
 
@@ -159,7 +228,7 @@ fn cells(page: &Page<'_>, found: FoundPartition<'_>) -> [Html; 4] {
 /// The worst condition, since when, and after which event.
 fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Html {
     let Some(worst) = worst(page, found) else {
-        return state(page.fine(), ONLINE);
+        return healthy_state(page, ONLINE);
     };
     let (since, after) = onset(&page.facts.seen.subject(), found, worst);
     html! {

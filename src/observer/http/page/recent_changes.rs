@@ -10,9 +10,8 @@ use super::undo;
 use super::words::{ago, text};
 use crate::observer::history::client_events::ChangeLog;
 
-/// The list of these changes. Nothing if the whole window is known to have none, or without the
-/// metadata log.
-pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Html {
+/// The events from which these changes are selected.
+pub(super) fn change_log(page: &Page<'_>) -> ChangeLog {
     let mut log = ChangeLog::of_node(page.reader.live.recent(), page.facts.status.started_at);
     // The history beside the list can have changes that the node's events no longer have.
     if let Some(Ok(history)) = &page.topic_history {
@@ -22,7 +21,13 @@ pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Html {
         log.events.extend(others.cloned());
         log.events.sort_by_key(|event| event.offset);
     }
-    let Some(changes) = log.recent(&page.facts.seen, scope) else {
+    log
+}
+
+/// The list of these changes. Nothing if the whole window is known to have none, or without the
+/// metadata log.
+pub(super) fn list(page: &Page<'_>, scope: Scope<'_>) -> Html {
+    let Some(changes) = change_log(page).recent(&page.facts.seen, scope) else {
         return Html::default();
     };
 

@@ -3,16 +3,21 @@
 use std::sync::Arc;
 
 use kraftd_core::image::Image;
-use kraftd_core::types::{Offset, Timestamp};
+use kraftd_core::types::{NodeId, Offset, Timestamp};
 use kraftd_diagnosis::stop::Answer;
 use kraftd_diagnosis::{Check, ClusterFacts, Severity, Verdict};
 use maud::{Html, html};
 
+use super::search::Term;
+use crate::observer::history::change::Change;
 use crate::observer::history::feed::Event;
 use crate::observer::http::facts::Facts;
 use crate::observer::http::query::Query;
 use crate::observer::http::reader::{Metadata, Reader};
 use crate::observer::source::topic_history::TopicHistory;
+
+/// The state of what the metadata shows as healthy, if the metadata may be stale.
+pub(super) const UNKNOWN: &str = "unknown";
 
 pub(super) struct Page<'a> {
     pub(super) reader: &'a Reader,
@@ -23,8 +28,8 @@ pub(super) struct Page<'a> {
     pub(super) query: Query,
     /// A time that was typed, and why the page does not show it.
     pub(super) rejected_time: Option<(&'a str, String)>,
-    /// The text that rows must have, in lower case. It is empty without a search.
-    pub(super) term: String,
+    /// What rows must match. It is empty without a search.
+    pub(super) term: Term,
     /// The verdict about the cluster; `None` for an earlier state.
     pub(super) verdict: Option<Verdict>,
     pub(super) facts: &'a Facts,
@@ -90,15 +95,27 @@ impl Page<'_> {
         }
     }
 
-    /// Whether a text has the search term, in any case.
-    pub(super) fn has_term(&self, text: &str) -> bool {
-        self.term.is_empty() || text.to_lowercase().contains(&self.term)
+    /// The word for something that the metadata shows as healthy: `label`, or [`UNKNOWN`] if the
+    /// metadata may be stale.
+    pub(super) fn healthy_label(&self, label: &'static str) -> &'static str {
+        if self.is_stale() { UNKNOWN } else { label }
     }
 
-    /// Whether a row matches the search. `row` builds its text, and is called only if there is a
-    /// search term.
-    pub(super) fn finds(&self, row: impl FnOnce() -> String) -> bool {
-        self.term.is_empty() || self.has_term(&row())
+    /// The leader of the quorum at the shown moment, if it is known.
+    pub(super) fn leader(&self) -> Option<NodeId> {
+        if !self.is_past() {
+            return self.facts.status.leader;
+        }
+        if self.is_stale() {
+            return None;
+        }
+
+        // The node may no longer have the record that began the epoch.
+        let shown_epoch = self.metadata.provenance.epoch;
+        self.events.iter().find_map(|event| match event.change {
+            Change::Leader(id, epoch) if epoch == shown_epoch => Some(id),
+            _ => None,
+        })
     }
 
     /// The query for another view at the same point in time.

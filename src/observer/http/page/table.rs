@@ -4,7 +4,8 @@ use kraftd_core::types::format::{count, number};
 use maud::{Html, ToHtml, html};
 
 use super::request::Page;
-use super::words::{is_blank, visible_text};
+use super::search::Values;
+use super::words::is_blank;
 
 const PAGE_ROWS: usize = 100;
 const PREVIEW_ROWS: usize = 8;
@@ -25,22 +26,49 @@ pub(super) enum Size {
 impl Page<'_> {
     /// Sorts `rows` only up to the end of the shown page.
     pub(super) fn sort_visible(&self, size: Size, rows: &mut [impl Ord]) {
-        let end = self.rows(size).end.min(rows.len());
+        let end = self.rows_end(size).min(rows.len());
         if end < rows.len() {
             rows.select_nth_unstable(end);
         }
         rows[..end].sort_unstable();
     }
 
-    /// The positions of the rows to show.
-    pub(super) fn rows(&self, size: Size) -> std::ops::Range<usize> {
+    /// The number of rows up to the end of the requested page.
+    pub(super) fn rows_end(&self, size: Size) -> usize {
         let page: Option<u32> = self.query.get("page").and_then(|text| text.parse().ok());
-        let end = page.unwrap_or(1).max(1) as usize * PAGE_ROWS;
         match size {
-            Size::Full => end - PAGE_ROWS..end,
-            Size::Fixed => 0..PAGE_ROWS,
-            Size::Preview | Size::Matches => 0..PREVIEW_ROWS,
+            Size::Full => page.unwrap_or(1).max(1) as usize * PAGE_ROWS,
+            Size::Fixed => PAGE_ROWS,
+            Size::Preview | Size::Matches => PREVIEW_ROWS,
         }
+    }
+}
+
+/// Counts the items of a list, and keeps those of the requested page. If the list ends before that
+/// page, it keeps the last page: a list can shrink while someone reads it.
+pub(super) struct VisibleItems<T> {
+    rows_end: usize,
+    items: Vec<T>,
+    total: usize,
+}
+
+impl<T> VisibleItems<T> {
+    pub(super) fn new(page: &Page<'_>, size: Size) -> Self {
+        Self {
+            rows_end: page.rows_end(size),
+            items: Vec::new(),
+            total: 0,
+        }
+    }
+
+    pub(super) fn push(&mut self, item: T) {
+        if self.total < self.rows_end {
+            if self.items.len() == PAGE_ROWS {
+                self.items.clear();
+            }
+            self.items.push(item);
+        }
+        self.total += 1;
     }
 }
 
@@ -100,24 +128,19 @@ impl<'a, const N: usize> Table<'a, N> {
         self
     }
 
-    /// Renders the rows whose text has the search term. `noun` counts as the first word of each, so
-    /// that "broker 12" finds that broker. A list that can be long must select its items itself,
-    /// because this renders them all.
+    /// Renders the items that match the search, the best first. `describe` names an item's values.
     pub(super) fn render_found<T>(
         &self,
         page: &Page<'_>,
-        noun: &str,
         items: impl IntoIterator<Item = T>,
+        describe: impl Fn(&T, &mut Values<'_>),
         cells: impl Fn(T) -> [Html; N],
     ) -> Html {
+        // A fixed table has no filter.
         if page.term.is_empty() || self.size == Size::Fixed {
             return self.render(page, items, cells);
         }
-
-        let words = |row: &[Html; N]| row.each_ref().map(visible_text).join(" ");
-        let rows = items.into_iter().map(cells);
-        let found = rows.filter(|row| page.has_term(&format!("{noun} {}", words(row))));
-        self.render(page, found, |row| row)
+        self.render(page, page.term.select(items, describe), cells)
     }
 
     /// Counts all items, and calls `cells` for the visible ones.
@@ -127,14 +150,21 @@ impl<'a, const N: usize> Table<'a, N> {
         items: impl IntoIterator<Item = T>,
         cells: impl Fn(T) -> [Html; N],
     ) -> Html {
-        let visible = page.rows(self.size);
-        let mut rows = Vec::new();
-        let mut total = 0;
+        let mut visible = VisibleItems::new(page, self.size);
         for item in items {
-            rows.extend(visible.contains(&total).then(|| cells(item)));
-            total += 1;
+            visible.push(item);
         }
-        self.render_rows(page, &rows, total.max(self.rows_min))
+        self.render_visible(page, visible, cells)
+    }
+
+    pub(super) fn render_visible<T>(
+        &self,
+        page: &Page<'_>,
+        visible: VisibleItems<T>,
+        cells: impl Fn(T) -> [Html; N],
+    ) -> Html {
+        let rows = Vec::from_iter(visible.items.into_iter().map(cells));
+        self.render_rows(page, &rows, visible.total.max(self.rows_min))
     }
 
     pub(super) fn render_rows(&self, page: &Page<'_>, rows: &[[Html; N]], total: usize) -> Html {
@@ -204,9 +234,9 @@ impl<'a, const N: usize> Table<'a, N> {
 }
 
 fn pager(page: &Page<'_>, total: usize) -> Html {
-    let current = page.rows(Size::Full).end / PAGE_ROWS;
     let last = total.div_ceil(PAGE_ROWS);
-    let link = |number: usize| page.query.with("page", number.min(last)).link();
+    let current = last.min(page.rows_end(Size::Full) / PAGE_ROWS);
+    let link = |number: usize| page.query.with("page", number).link();
     html! {
         nav.pager aria-label="Pages" {
             span { "Page " (number(current)) " of " (number(last)) }

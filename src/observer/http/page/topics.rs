@@ -14,19 +14,19 @@ use kraftd_diagnosis::facts::listed::is_internal;
 use kraftd_diagnosis::{Condition, Scope, Severity};
 use maud::{Html, html};
 
+use super::partitions::ONLINE;
 use super::request::Page;
+use super::search::{Rank, Values};
 use super::table::{Size, Table};
-use super::words::{config_time, config_value, optional, state, text};
+use super::words::{config_value, healthy_state, optional, state, text};
 use super::{acls, changes, deleted, partitions, verdict};
+use crate::observer::history::change::config_time;
 use crate::observer::history::filter::Filter;
 use crate::observer::http::response::Error;
 use crate::observer::tree::secrets::is_secret_config;
 
 /// The maximum number of config values that the list shows of a topic.
 const VALUES_MAX: usize = 2;
-
-/// A search finds a topic by a part of its id from this length on.
-const ID_CHARS_MIN: usize = 8;
 
 /// A topic's page shows these configs even if nothing sets them.
 const MAIN_KEYS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
@@ -81,13 +81,11 @@ fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
     worst_first.find(|(_, count)| *count > 0)
 }
 
-/// The severity and the words of a topic's state.
-fn topic_state(page: &Page<'_>, topic: TopicRef<'_>) -> (Severity, String) {
-    let Some((condition, count)) = worst(page, topic) else {
-        return (page.fine(), "online".to_owned());
-    };
+/// The severity and the words of a topic's state, unless it is healthy.
+fn trouble(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Severity, String)> {
+    let (condition, count) = worst(page, topic)?;
     let words = format!("{} {}", number(count), condition.label());
-    (Severity::of(condition), words)
+    Some((Severity::of(condition), words))
 }
 
 fn replica_count(topic: TopicRef<'_>) -> Option<usize> {
@@ -95,46 +93,66 @@ fn replica_count(topic: TopicRef<'_>) -> Option<usize> {
     Some(first.replicas().len().saturating_sub(first.adding().len()))
 }
 
-/// The configs that the list shows of a topic, each with a short value.
-fn own_values(topic: TopicRef<'_>) -> impl Iterator<Item = (&str, String)> {
+fn public_configs(topic: TopicRef<'_>) -> impl Iterator<Item = (&str, &str)> {
     let all = topic.config().into_iter().flat_map(|values| values.iter());
-    let public = all.filter(|(key, _)| !is_secret_config(TOPIC, key));
-    let short = |key, value| config_time(key, value).unwrap_or_else(|| quote(value));
-    public
-        .take(VALUES_MAX)
-        .map(move |(key, value)| (key, short(key, value)))
+    all.filter(|(key, _)| !is_secret_config(TOPIC, key))
 }
 
-/// The text of a topic's row, and the id that its page shows.
-fn row_words(page: &Page<'_>, topic: TopicRef<'_>) -> String {
-    let partitions = number(topic.partition_count());
-    let replicas = replica_count(topic).unwrap_or_default();
-    let (_, state) = topic_state(page, topic);
+fn short_value(key: &str, value: &str) -> String {
+    config_time(key, value).unwrap_or_else(|| quote(value))
+}
 
-    let mut row = format!("{} {partitions} {replicas} {state}", topic.name());
-    for (key, value) in own_values(topic) {
-        row.extend([" ", key, "=", &value]);
+/// `healthy_label` is the state of a topic without trouble.
+fn describe(page: &Page<'_>, topic: TopicRef<'_>, healthy_label: &str, values: &mut Values<'_>) {
+    values.name(topic.name());
+    values.id(topic.id());
+    values.number(topic.partition_count());
+    values.add_all(replica_count(topic));
+    match trouble(page, topic) {
+        Some((_, words)) => values.add(words),
+        None => values.add(healthy_label),
     }
-    // A short term would occur in many ids by chance.
-    if page.term.len() >= ID_CHARS_MIN {
-        row.extend([" ", &base64url(topic.id())]);
+
+    for (key, value) in public_configs(topic) {
+        values.config(key, value);
     }
-    row
+    if topic.config().is_some_and(|all| all.len() > 1) {
+        // Someone may copy the whole cell.
+        let shown = public_configs(topic).take(VALUES_MAX);
+        let pairs = shown.map(|(key, value)| format!("{key}={}", short_value(key, value)));
+        values.add(Vec::from_iter(pairs).join(" "));
+    }
+}
+
+/// Renders a few configs of a topic. Those that the search has found come first, so that the row
+/// shows why it is listed.
+fn config_cell(page: &Page<'_>, topic: TopicRef<'_>) -> Option<Html> {
+    let total = topic.config()?.len();
+    let mut shown = Vec::from_iter(public_configs(topic));
+    shown.sort_by_cached_key(|(key, value)| !page.term.finds(|values| values.config(key, value)));
+    shown.truncate(VALUES_MAX);
+
+    Some(html! {
+        @for (key, value) in &shown { span.pair { (key) "=" (text(short_value(key, value))) } " " }
+        @if total > shown.len() { "+" (total - shown.len()) }
+    })
 }
 
 /// The first `limit` topics that match the search, in the selected order, and the number of all.
 fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
-    let search = page.search().trim();
     let sort = page.query.get("sort");
+    let healthy_label = page.healthy_label(ONLINE);
+    let found = page.image.topics_unordered().filter_map(|topic| {
+        let describe = |values: &mut Values<'_>| describe(page, topic, healthy_label, values);
+        Some((topic, page.term.rank(describe)?))
+    });
 
-    let plain_rank = |topic: TopicRef<'_>| match sort {
+    // A topic with a higher number comes first. Without a number, its condition decides.
+    let plain_rank = |topic: TopicRef<'_>, match_rank: Rank| match sort {
         Some("name") => Some(0),
         Some("partitions") => Some(topic.partition_count()),
-        // A topic that has the term in its name comes before one that has it elsewhere.
-        _ => (!search.is_empty()).then(|| {
-            let name = topic.name();
-            usize::from(name.starts_with(search)) + usize::from(page.has_term(name))
-        }),
+        _ if page.term.is_empty() => None,
+        _ => Some(Rank::OtherValue as usize - match_rank as usize),
     };
     let weight = |condition: Condition| Condition::ALL.len() - condition as usize;
     let occurs = |condition: &Condition| page.metadata.counts.partition_count_in(*condition) > 0;
@@ -142,35 +160,32 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
 
     let mut first = BinaryHeap::new();
     let mut total = 0;
-    page.image
-        .topics_unordered()
-        .filter(|topic| page.finds(|| row_words(page, *topic)))
-        .for_each(|topic| {
-            total += 1;
-            let name = topic.name();
-            let plain = plain_rank(topic);
-            let key = |rank| (Reverse(rank), sort.is_none() && is_internal(name), name);
-            // Most topics would sort after the last kept one even in the worst condition, so their
-            // condition need not be looked up.
-            if first.len() == limit && first.peek() < Some(&key(plain.unwrap_or(weight_max))) {
-                return;
-            }
+    for (topic, match_rank) in found {
+        total += 1;
+        let name = topic.name();
+        let plain = plain_rank(topic, match_rank);
+        let key = |rank| (Reverse(rank), sort.is_none() && is_internal(name), name);
+        // Most topics would sort after the last kept one even in the worst condition, so their
+        // condition need not be looked up.
+        if first.len() == limit && first.peek() < Some(&key(plain.unwrap_or(weight_max))) {
+            continue;
+        }
 
-            let rank = plain.or_else(|| worst(page, topic).map(|(condition, _)| weight(condition)));
-            let own = key(rank.unwrap_or(0));
-            if first.len() < limit {
-                first.push(own);
-            } else if let Some(mut last) = first.peek_mut().filter(|last| own < **last) {
-                *last = own;
-            }
-        });
+        let rank = plain.or_else(|| worst(page, topic).map(|(condition, _)| weight(condition)));
+        let own = key(rank.unwrap_or(0));
+        if first.len() < limit {
+            first.push(own);
+        } else if let Some(mut last) = first.peek_mut().filter(|last| own < **last) {
+            *last = own;
+        }
+    }
 
     let names = first.into_sorted_vec().into_iter().map(|(.., name)| name);
     (names.collect(), total)
 }
 
 pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
-    let (found, total) = first_matches(page, page.rows(size).end);
+    let (found, total) = first_matches(page, page.rows_end(size));
     let columns = [
         "Name|name",
         "Partitions|n",
@@ -193,20 +208,16 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
         .iter()
         .filter_map(|name| page.image.topic_by_name(name));
     table.render(page, topics, |topic| {
-        let (severity, label) = topic_state(page, topic);
-        let values = topic.config().map(|all| {
-            let hidden_count = all.len() - own_values(topic).count();
-            html! {
-                @for (key, value) in own_values(topic) { span.pair { (key) "=" (text(value)) } " " }
-                @if hidden_count > 0 { "+" (hidden_count) }
-            }
-        });
+        let condition = match trouble(page, topic) {
+            Some((severity, words)) => state(severity, words),
+            None => healthy_state(page, ONLINE),
+        };
         [
             html! { span.whole { (page.topic_link(topic.name())) } },
             text(number(topic.partition_count())),
             optional(replica_count(topic)),
-            state(severity, label),
-            optional(values),
+            condition,
+            optional(config_cell(page, topic)),
         ]
     })
 }
@@ -225,17 +236,20 @@ pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
     Ok(html! {
         div.title {
             h2 { (text(name)) }
-            @if let Some(topic) = topic { span.mono.dim { (base64url(topic.id())) } }
+            @if let Some(topic) = topic {
+                span.mono.dim { (base64url(topic.id())) }
+                // A page of partitions pushes these sections off the screen.
+                a href="#acls" { "Go to its ACLs" }
+                a href="#configs" { "Go to its configs" }
+            }
         }
         div.columns {
             div {
                 @if let Some(topic) = topic {
-                    @let all = topic.found_partitions();
-                    @let found = all.filter(|found| partitions::is_found(page, *found));
                     (verdict::of(page, Scope::Topic(name)))
-                    (partitions::table(page, &note, found, 0))
+                    (partitions::of_topic(page, topic, &note))
                     (acls::of_topic(page, name))
-                    (configuration(page, name))
+                    div #configs { (configuration(page, name)) }
                 } @else {
                     (deleted::one(page, name))
                     (acls::of_topic(page, name))

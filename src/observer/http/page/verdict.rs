@@ -278,10 +278,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Html {
         _ => &own,
     };
     let is_unproven_yes = answer.reply == Reply::Yes && proven.is_none();
-    let broker = page.image.broker(NodeId(id));
-    let is_down = broker.is_none_or(|broker| broker.fenced);
     let (severity, title) = match answer.reply {
-        Reply::Yes if is_unproven_yes && is_down => (Severity::Unknown, "It is not serving"),
         Reply::Yes if is_unproven_yes => (Severity::Unknown, "No objection so far"),
         Reply::Yes => (Severity::Healthy, answer.reply.title()),
         Reply::Unknown => (Severity::Unknown, answer.reply.title()),
@@ -298,7 +295,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Html {
                     b { "Can it stop now? " } (state(severity, title)) " "
                     @if proven.is_some() {
                         span.dim { "checked at " (clock(now, now)) }
-                    } @else if is_unproven_yes && !is_down {
+                    } @else if is_unproven_yes {
                         a href=(page.query.with("check", "stop").link()) { "Run a full check" }
                     }
                 }

@@ -3,13 +3,14 @@
 use std::sync::LazyLock;
 
 use kraftd_core::types::Timestamp;
-use kraftd_core::types::format::{age_ms, as_duration, duration};
+use kraftd_core::types::format::{age_ms, duration};
 use kraftd_diagnosis::Severity;
 use maud::{Html, ToHtml, html};
 use regex::Regex;
 
 use super::request::Page;
 use crate::observer::history::causes::{Sentence, Subject};
+use crate::observer::history::change::config_time;
 use crate::observer::tree::iso_time;
 
 /// A longer value shows only its first lines, until it is clicked.
@@ -57,26 +58,6 @@ fn source(markup: &Html) -> String {
     markup.clone().into_string()
 }
 
-/// The text that a user sees of `markup`.
-pub(super) fn visible_text(markup: &Html) -> String {
-    // `maud` escapes these characters in each text and attribute.
-    const ENTITIES: [(&str, &str); 4] = [
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&quot;", "\""),
-        ("&amp;", "&"),
-    ];
-
-    let source = source(markup);
-    let parts = source.split('<');
-    let parts = parts.map(|part| part.split_once('>').unwrap_or(("", part)));
-    let visible = parts.filter(|(tag, _)| *tag != r#"span class="hidden""#);
-    let escaped = String::from_iter(visible.map(|(_, text)| text));
-
-    let unescape = |text: String, (entity, plain)| text.replace(entity, plain);
-    ENTITIES.into_iter().fold(escaped, unescape)
-}
-
 pub(super) fn is_empty(markup: &Html) -> bool {
     source(markup).is_empty()
 }
@@ -93,6 +74,15 @@ pub(super) fn optional(value: Option<impl ToHtml>) -> Html {
 /// A state with its colour and its icon.
 pub(super) fn state(severity: Severity, label: impl ToHtml) -> Html {
     html! { span.state.(severity.key()) { (label) } }
+}
+
+/// Renders a state that the metadata shows as healthy, such as "online". If the metadata may be
+/// stale, that is only the last known state.
+pub(super) fn healthy_state(page: &Page<'_>, label: &'static str) -> Html {
+    html! {
+        (state(page.fine(), page.healthy_label(label)))
+        @if page.is_stale() { span.dim { ", was " (label) } }
+    }
 }
 
 /// Renders the age of `time`. The time itself appears on hover and in copied text.
@@ -148,18 +138,6 @@ pub(super) fn command(line: &str) -> Html {
 pub(super) fn address(address: &str) -> Html {
     let (host, port) = address.split_at(address.rfind(':').unwrap_or_default());
     html! { span.whole { (text(host)) span.port { (port) } } }
-}
-
-/// The value of a config in larger units, if it is a time.
-pub(super) fn config_time(key: &str, value: &str) -> Option<String> {
-    let exact = as_duration(key, value);
-    if exact.is_some() || !key.ends_with("retention.ms") {
-        return exact;
-    }
-
-    // A retention that is not round often has the wrong unit, such as the seconds of a week.
-    let ms = value.parse().ok().filter(|ms| *ms >= MINUTE_MS);
-    ms.map(duration)
 }
 
 /// Renders the value of a config; a time also in larger units.

@@ -1,18 +1,18 @@
 //! The search over all tables.
 
+mod term;
+
 use maud::{Html, html};
 
+pub(super) use self::term::{Rank, SEPARATOR, Term, Values, best_first};
 use super::request::Page;
 use super::table::Size;
 use super::{acls, changes, deleted, lists, nodes, partitions, topics, words};
 use crate::observer::history::filter::Filter;
 use crate::observer::http::query::Query;
 
-/// The text that rows must have.
-pub(super) fn term(query: &Query) -> String {
-    // A text that is copied from a table has tabs between its cells.
-    let term = query.get("q").unwrap_or_default().trim();
-    term.replace('\t', " ").to_lowercase()
+pub(super) fn term(query: &Query) -> Term {
+    Term::new(query.get("q").unwrap_or_default())
 }
 
 pub(super) fn results(page: &Page<'_>) -> Html {
