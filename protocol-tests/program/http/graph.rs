@@ -6,8 +6,8 @@ use kraftd_core::image::Image;
 use kraftd_core::image::replayer::{OnFault, Replayer};
 use kraftd_core::records::batch::{Batch, BatchBuilder};
 use kraftd_core::records::{
-    AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, PartitionRecord, Record,
-    RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    AbortTransactionRecord, BeginTransactionRecord, ConfigRecord, NoOpRecord, PartitionRecord,
+    Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
 use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
 use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Period, Series, SeriesRecorder};
@@ -154,15 +154,43 @@ fn full_series_keeps_its_peaks_and_a_clock_that_steps_back_restarts_it() {
     assert_eq!(recorder.series().outages(whole)[&NodeId(1)], [period(5, 5)]);
 }
 
-#[test]
-fn only_a_long_pause_before_an_election_is_a_silence() {
-    let mut recorder = Replay::new();
-    for (at, (epoch, ms)) in (0..).zip([(1, 1), (1, 20_000), (2, 23_000), (3, 60_000)]) {
-        let mut batch = BatchBuilder::data(Offset(at), Epoch(epoch), Timestamp(ms));
-        batch.push(None, Some(&broker(false).at(0).encode().unwrap()));
-        recorder.add_batch(&batch.build());
+/// The series of a log with this record at each of these epochs and seconds.
+fn series_of(record: &Record, writes: &[(i32, i64)]) -> Series {
+    let mut replay = Replay::new();
+    for (offset, &(epoch, second)) in (0..).zip(writes) {
+        let mut batch = BatchBuilder::data(Offset(offset), Epoch(epoch), Timestamp(second * 1_000));
+        batch.push(None, Some(&record.clone().at(0).encode().unwrap()));
+        replay.add_batch(&batch.build());
     }
-    assert_eq!(recorder.series().silent_periods, [period(23_000, 60_000)]);
+    replay.recorder.series
+}
+
+#[test]
+fn without_no_op_records_only_a_long_pause_before_an_election_is_a_silence() {
+    // A `NoOpRecord` with tags is no periodic one.
+    let mut audit = NoOpRecord::default();
+    audit.unknown_tags.push(10_000, "audit".into()).unwrap();
+    let writes = [(1, 1), (1, 2), (1, 20), (2, 23), (3, 60)];
+    let series = series_of(&audit.into(), &writes);
+    assert_eq!(series.silent_periods, [period(23_000, 60_000)]);
+
+    let now = Timestamp(500_000);
+    assert_eq!(series.silence_until(now, false), None);
+    assert_eq!(series.silence_until(now, true), Some(period(60_000, now.0)));
+}
+
+#[test]
+fn silence_is_a_pause_far_beyond_the_idle_interval_of_its_leader() {
+    let each_second = [(1, 1), (1, 2), (1, 10), (1, 40), (1, 70)];
+    let each_minute = [(2, 71), (2, 131), (2, 192), (2, 300)];
+    let writes = [&each_second[..], &each_minute].concat();
+    let series = series_of(&Record::NoOp(Default::default()), &writes);
+
+    let silences = [(10_000, 40_000), (40_000, 70_000), (192_000, 300_000)];
+    let silences = silences.map(|(from, until)| period(from, until));
+    assert_eq!(series.silent_periods, silences);
+    assert_eq!(series.silence_until(Timestamp(365_000), false), None);
+    assert!(series.silence_until(Timestamp(375_000), false).is_some());
 }
 
 #[test]

@@ -20,9 +20,9 @@ const ENDED_OUTAGES_MAX: usize = 4_096;
 /// The tolerated clock skew between two quorum leaders. If the record timestamps go back by more
 /// than this, the series is restarted.
 const CLOCK_SKEW_MS_MAX: i64 = 300_000;
-/// If no record was written for longer than this before a new leader epoch, the period is added to
-/// [`Series::silent_periods`]. A normal election takes less time.
-const SILENCE_MS_MIN: i64 = 10_000;
+/// A pause between two records must exceed the expected one by this much to count as a silence.
+/// A normal election takes less time.
+pub const SILENCE_MS_MIN: i64 = 10_000;
 /// A healthy period longer than this separates two incidents.
 const INCIDENT_GAP_MS: i64 = 900_000;
 /// If partitions or brokers are unhealthy but their numbers stay the same for longer than this, the
@@ -138,10 +138,15 @@ pub struct Series {
     pub merged_until_and_span_ms: Option<(Timestamp, i64)>,
     /// Outages that ended up to this time may be missing.
     pub forgotten_until: Option<Timestamp>,
-    /// The latest periods in which no metadata record was written, and which ended with the
-    /// election of a new quorum leader.
+    /// The latest periods in which the quorum has not worked, as far as the log shows. See
+    /// [`Self::silence_until`].
     pub silent_periods: VecDeque<Period>,
     epoch: Option<Epoch>,
+    /// The time of the last `NoOpRecord` of `epoch`.
+    last_no_op: Option<Timestamp>,
+    /// The shortest time between two `NoOpRecord`s of `epoch`, which is its leader's
+    /// `metadata.max.idle.interval.ms`. This node's own value may differ.
+    idle_interval_ms: Option<i64>,
     points: Vec<SeriesPoint>,
     ended_outages: VecDeque<(NodeId, Period)>,
     /// For each broker that is down, the start of its outage.
@@ -171,24 +176,46 @@ impl Series {
         period.until
     }
 
-    /// Notes the leader epoch of the next record. If the epoch is new and no record was written for
-    /// a long time before it, adds that period to `silent_periods`.
-    fn set_epoch(&mut self, epoch: Epoch, time: Timestamp) {
-        let previous_epoch = self.epoch.replace(epoch);
-        if previous_epoch.is_some_and(|previous| previous != epoch)
-            && let Some(period) = self.period
-        {
-            let silent_period = Period {
-                from: period.until,
-                until: time,
-            };
-            if silent_period.duration_ms() > SILENCE_MS_MIN {
-                self.silent_periods.push_back(silent_period);
-            }
+    /// The pause from the last record until `time`, unless a working quorum explains it.
+    ///
+    /// An idle leader writes `NoOpRecord`s in its interval, or nothing if that is 0. If the leader
+    /// was lost in the pause, the log does not show when, so the whole pause counts.
+    pub fn silence_until(&self, time: Timestamp, has_lost_leader: bool) -> Option<Period> {
+        let pause = Period {
+            from: self.period?.until,
+            until: time,
+        };
+        let expected_ms = if has_lost_leader {
+            0
+        } else {
+            self.idle_interval_ms?
+        };
+        (pause.duration_ms() > expected_ms.saturating_add(SILENCE_MS_MIN)).then_some(pause)
+    }
+
+    /// Adds the pause before `batch` to `silent_periods`, if it is a silence.
+    fn note_pause_before(&mut self, batch: &Batch) {
+        // The first batch of a series has no epoch to compare with, but a leader always begins
+        // with a control batch.
+        let previous_epoch = self.epoch.replace(batch.epoch());
+        let is_new_epoch = previous_epoch.map_or(batch.is_control(), |old| old != batch.epoch());
+        if is_new_epoch {
+            self.last_no_op = None;
+            self.idle_interval_ms = None;
         }
 
+        let silence = self.silence_until(batch.max_timestamp(), is_new_epoch);
+        self.silent_periods.extend(silence);
         if self.silent_periods.len() > ENDED_OUTAGES_MAX {
             self.silent_periods.pop_front();
+        }
+    }
+
+    fn note_no_op(&mut self, time: Timestamp) {
+        if let Some(from) = self.last_no_op.replace(time) {
+            let interval_ms = Period { from, until: time }.duration_ms();
+            let shortest_ms = self.idle_interval_ms.unwrap_or(i64::MAX);
+            self.idle_interval_ms = Some(interval_ms.min(shortest_ms));
         }
     }
 
@@ -336,6 +363,8 @@ pub struct SeriesRecorder {
     /// record is applied.
     levels_before_record: TroubleLevels,
     has_changed_brokers: bool,
+    /// Whether the current batch has a periodic `NoOpRecord`.
+    has_no_op: bool,
     /// Whether each broker was fenced when the series was last updated. An outage begins only when
     /// a known broker becomes fenced, because a new broker always registers as fenced.
     is_fenced_by_broker: BTreeMap<NodeId, bool>,
@@ -352,6 +381,7 @@ impl SeriesRecorder {
             levels: TroubleLevels::default(),
             levels_before_record: TroubleLevels::default(),
             has_changed_brokers: true,
+            has_no_op: false,
             is_fenced_by_broker: image.brokers().keys().map(|id| (*id, false)).collect(),
         };
         recorder.levels = recorder.count_all(image);
@@ -376,7 +406,10 @@ impl SeriesRecorder {
 
     /// Adds the state after `batch`, whose records this visitor has seen.
     pub fn end_batch(&mut self, image: &Image, batch: &Batch) {
-        self.series.set_epoch(batch.epoch(), batch.max_timestamp());
+        self.series.note_pause_before(batch);
+        if std::mem::take(&mut self.has_no_op) {
+            self.series.note_no_op(batch.max_timestamp());
+        }
         self.record_state(image, batch.end_offset(), batch.max_timestamp());
     }
 
@@ -458,6 +491,11 @@ impl SeriesRecorder {
 
 impl Visitor for SeriesRecorder {
     fn before(&mut self, image: &Image, record: &Record, _: Offset) -> Admission {
+        // A NoOpRecord with tags, such as an audit record, is not written periodically.
+        if let Record::NoOp(no_op) = record {
+            self.has_no_op |= no_op.unknown_tags.as_slice().is_empty();
+        }
+
         self.levels_before_record = self.count_affected(image, record);
         Admission::Replay
     }

@@ -4,6 +4,7 @@ use kraftd_core::types::format::{clock, number};
 use kraftd_diagnosis::{Entry, Severity, Verdict};
 use maud::{DOCTYPE, Html, html};
 
+use super::gaps::describe_gap;
 use super::request::Page;
 use super::words::{prose, state};
 use super::{timeline, undo, verdict};
@@ -81,7 +82,7 @@ pub(super) fn document(page: &Page<'_>, content: &Html) -> Html {
             body data-address=(page.query.link()) data-live-ms=[live_ms(page)]
                 data-pending[page.is_reading_topic()] {
                 (header(page))
-                main {
+                main #content tabindex="-1" {
                     (lost(page))
                     @match &page.verdict {
                         Some(verdict) => (verdict::banner(page, verdict)),
@@ -114,7 +115,12 @@ fn lost(page: &Page<'_>) -> Html {
         div #lost.banner.unknown hidden {
             p role="alert" {
                 strong { (state(Severity::Unknown, "Unknown")) } " " span #why-lost {}
-                " The rest of this page is from " (clock(now, now)) "."
+                @match page.moment {
+                    Some(moment) => {
+                        " The rest of this page is an earlier state, of " (clock(moment, now)) "."
+                    }
+                    None => { " The rest of this page is from " (clock(now, now)) "." }
+                }
                 @if let Some(problem) = problem {
                     " The first problem then: " (prose(&problem.text))
                 }
@@ -150,7 +156,7 @@ fn header(page: &Page<'_>) -> Html {
 
     html! {
         header {
-            a.skip href="#view" { "Skip to the content" }
+            a.skip href="#content" { "Skip to the content" }
             div.bar {
                 (logo())
                 @if let Some(name) = page.cluster_name {
@@ -194,6 +200,9 @@ fn header(page: &Page<'_>) -> Html {
 
 fn earlier(page: &Page<'_>) -> Html {
     let at = page.metadata.provenance;
+    let gap = page
+        .moment
+        .and_then(|moment| page.gaps.of_state(at.time, moment));
     let is_diff = page.view() == "diff";
     let now = if is_diff {
         page.to("")
@@ -202,12 +211,18 @@ fn earlier(page: &Page<'_>) -> Html {
     };
 
     html! {
-        div #verdict.banner.past {
+        div #verdict.banner.past.unknown[gap.is_some()] {
             p role="status" {
-                strong { "Earlier state" } " "
+                strong { "Earlier state" @if gap.is_some() { ": unknown" } } " "
                 span {
-                    "The metadata after offset " (number(at.offset)) ", written "
-                    (clock(at.time, page.now)) " in epoch " (at.epoch.0) "."
+                    @if let Some(gap) = gap {
+                        "This node has seen " (describe_gap(gap, page.now))
+                        ". The page shows the last metadata before that, at offset "
+                        (number(at.offset)) "."
+                    } @else {
+                        "The metadata after offset " (number(at.offset)) ", written "
+                        (clock(at.time, page.now)) " in epoch " (at.epoch.0) "."
+                    }
                 }
             }
             @if !is_diff { a.button href=(page.to("diff").link()) { "Compare with now" } }

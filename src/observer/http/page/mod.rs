@@ -5,6 +5,7 @@ mod acls;
 mod changes;
 mod deleted;
 mod frame;
+mod gaps;
 mod graph;
 mod lists;
 mod nodes;
@@ -146,6 +147,7 @@ pub(super) fn respond(
         reader,
         cluster_name,
         moment: (!is_now).then(|| time.unwrap_or(facts.seen.metadata.provenance.time)),
+        gaps: gaps::Gaps::read(reader),
         rejected_time: typed.get("at").zip(time_message),
         term: search::term(&query),
         verdict: is_now.then(|| diagnose(&facts.seen.subject(), &facts.acceptance)),

@@ -10,6 +10,7 @@ use maud::{Html, html};
 
 use super::search::Term;
 use crate::observer::history::change::Change;
+use super::gaps::Gaps;
 use crate::observer::history::feed::Event;
 use crate::observer::http::facts::Facts;
 use crate::observer::http::query::Query;
@@ -24,6 +25,7 @@ pub(super) struct Page<'a> {
     pub(super) cluster_name: Option<&'a str>,
     /// The time of an earlier state.
     pub(super) moment: Option<Timestamp>,
+    pub(super) gaps: Gaps,
     /// The parameters, with an offset in place of a typed time.
     pub(super) query: Query,
     /// A time that was typed, and why the page does not show it.
@@ -73,6 +75,11 @@ impl Page<'_> {
 
     /// Whether the cluster may have changed without this node's knowledge.
     pub(super) fn is_stale(&self) -> bool {
+        if let Some(moment) = self.moment {
+            let written = self.metadata.provenance.time;
+            return self.gaps.of_state(written, moment).is_some();
+        }
+
         let checks = [
             Check::NoLeader,
             Check::CommitsStalled,
@@ -82,7 +89,7 @@ impl Page<'_> {
         ];
         let mut problems = self.verdict.iter().flat_map(Verdict::problems);
         let is_leaderless = self.facts.status.leader.is_none();
-        !self.is_past() && (is_leaderless || problems.any(|found| checks.contains(&found.check)))
+        is_leaderless || problems.any(|found| checks.contains(&found.check))
     }
 
     /// The severity for something that the metadata shows as healthy. It is `Unknown` if the

@@ -8,6 +8,7 @@ use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::facts::series::{Period, Series};
 use maud::{Html, html};
 
+use super::gaps::describe_gap;
 use super::graph::{self, COLUMNS};
 use super::request::Page;
 use crate::observer::history::change::Change;
@@ -18,8 +19,9 @@ const LENGTHS: [(&str, &str, i64); 4] = [
     ("15m", "15 min", 900_000),
     ("1h", "1 h", 3_600_000),
     ("1d", "1 d", DAY_MS),
-    ("all", "whole log", i64::MAX),
+    ("all", "whole log", WHOLE_LOG_MS),
 ];
+const WHOLE_LOG_MS: i64 = i64::MAX;
 const DAY_MS: i64 = 86_400_000;
 /// The distances between the labels of the axis, below a day.
 const TICK_SECONDS: [i64; 14] = [
@@ -28,6 +30,9 @@ const TICK_SECONDS: [i64; 14] = [
 const TICKS_MAX: i64 = 8;
 /// The least time that shows before and after an incident.
 const MARGIN_MS: i64 = 5_000;
+/// Of a longer gap before an incident, the graph shows only the end: the cluster may have been off
+/// for days, and the incident must stay readable.
+const LEADING_GAP_MS_MAX: i64 = 900_000;
 /// The age from which the last record counts as old. An idle leader writes no-op records more
 /// often, unless its config turns them off.
 const IDLE_MS: u64 = 10_000;
@@ -67,10 +72,13 @@ fn with_margins(period: Period) -> Period {
     }
 }
 
-/// The part of the series whose states this node can still replay.
+/// The part of the series whose states this node can still replay, with a gap that lasts until now.
 fn replayable(page: &Page<'_>, series: &Series) -> Option<Period> {
     let status = &page.facts.status;
-    let whole = series.period?;
+    let mut whole = series.period?;
+    if let Some(gap) = page.gaps.last() {
+        whole.until = whole.until.max(gap.until);
+    }
     if status.log_start <= Offset::ZERO {
         return Some(whole);
     }
@@ -82,21 +90,46 @@ fn replayable(page: &Page<'_>, series: &Series) -> Option<Period> {
     Some(since_snapshot.unwrap_or(whole))
 }
 
+/// The last incident. If it begins right after a gap, it may have begun in that gap.
+fn last_incident(page: &Page<'_>, series: &Series) -> Option<Period> {
+    let mut incident = series.last_incident()?;
+    if let Some(gap) = page.gaps.before_fencing(incident.from) {
+        let fits = gap.duration_ms() <= LEADING_GAP_MS_MAX;
+        incident.from = if fits { gap.from } else { gap.until };
+    }
+    Some(incident)
+}
+
 /// The period to show. Without a choice, it has the last incident, the shown moment and the end of
 /// the log.
 fn wanted(page: &Page<'_>, series: &Series, whole: Period) -> Period {
     let since = |from| Period { from, ..whole };
     let from = match page.query.read("period", parse_period).ok().flatten() {
         Some(Choice::Fixed(period)) => return period,
+        Some(Choice::Last(WHOLE_LOG_MS)) => whole.from,
         Some(Choice::Last(ms)) => Timestamp(whole.until.0.saturating_sub(ms)),
         None if !has_graph(page) => whole.from,
         None => {
-            let incident = series.last_incident();
+            let incident = last_incident(page, series);
             let from = incident.map_or(whole.from, |last| with_margins(since(last.from)).from);
-            page.moment.map_or(from, |moment| moment.min(from))
+            let from = page.moment.map_or(from, |moment| moment.min(from));
+            from.max(whole.from)
         }
     };
     since(from)
+}
+
+/// The period of the axis. A graph keeps the wanted start even if the history begins later, so that
+/// five calm minutes do not pass for a calm day.
+fn axis(page: &Page<'_>, wanted: Period, whole: Period) -> Period {
+    match whole.overlap(wanted) {
+        Some(covered) if has_graph(page) => Period {
+            from: wanted.from,
+            ..covered
+        },
+        Some(covered) => covered,
+        None => whole,
+    }
 }
 
 fn percent(period: Period, until: Timestamp) -> String {
@@ -137,14 +170,12 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ht
         until: wanted.from,
         ..whole
     };
-    let silences = series.silent_periods.iter();
-    let silences = Vec::from_iter(silences.filter(|silence| silence.overlap(wanted).is_some()));
+    let gaps = Vec::from_iter(page.gaps.touching(wanted));
 
     html! {
-        @if let Some(gap) = silences.iter().max_by_key(|gap| gap.duration_ms()) {
-            "The state from " (clock(gap.from, now)) " to " (clock(gap.until, now))
-            " is unknown: no controller wrote to the metadata log. "
-            @if silences.len() > 1 { "There are more such gaps. " }
+        @if let Some(gap) = gaps.last() {
+            "Hatched periods are unknown: this node has seen " (describe_gap(*gap, now)) ". "
+            @if gaps.len() > 1 { "There were more gaps before. " }
         }
         @if whole.overlap(wanted).is_none() { "The metadata log does not cover the chosen period. \
                                                " }
@@ -230,17 +261,17 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Html {
 }
 
 /// The heading and the graph.
-fn drawing(page: &Page<'_>, series: &Series, period: Period) -> Html {
+fn drawing(page: &Page<'_>, series: &Series, period: Period, whole: Period) -> Html {
     let lines = html! {
         @for (x, _) in ticks(period) { line x1=(x) x2=(x) y2="100%" {} }
         @if let Some(time) = page.moment.filter(|time| period.contains(*time)) {
             line.moment x1=(percent(period, time)) x2=(percent(period, time)) y2="100%" {}
         }
     };
-    let graph = graph::render(page, series, period, &lines);
+    let graph = graph::render(page, series, period, whole.from, &lines);
     let now = page.now;
 
-    let incident = series.last_incident().map(with_margins);
+    let incident = last_incident(page, series).map(with_margins);
     let incident = incident.map(|last| format!("{}-{}", last.from.0, last.until.0));
     let mut choices = vec![("", "auto")];
     choices.extend(incident.as_deref().map(|value| (value, "last incident")));
@@ -268,14 +299,14 @@ pub(super) fn render(page: &Page<'_>) -> Html {
     let has_graph = has_graph(page);
     let periods = replayable(page, &series).map(|whole| {
         let wanted = wanted(page, &series, whole);
-        (whole.overlap(wanted).unwrap_or(whole), wanted, whole)
+        (axis(page, wanted, whole), wanted, whole)
     });
     let drawn = if has_graph { periods } else { None };
     let typed = page.rejected_time.as_ref().map(|(typed, _)| *typed);
 
     html! {
         form #timeline.box[has_graph] {
-            @if let Some((period, ..)) = drawn { (drawing(page, &series, period)) }
+            @if let Some((period, _, whole)) = drawn { (drawing(page, &series, period, whole)) }
             div #travel {
                 p {
                     input #at name="at" value=[typed.or_else(|| page.query.get("at"))]

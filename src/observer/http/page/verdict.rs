@@ -1,5 +1,6 @@
 //! The banner and the findings, in the sentences of `kraftd status`.
 
+use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{EXAMPLES_MAX, clock, count};
 use kraftd_diagnosis::diagnose;
@@ -9,6 +10,7 @@ use kraftd_diagnosis::stop::{Nodes, Question, Reply};
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 use maud::{Html, html};
 
+use super::gaps::describe_gap;
 use super::recent_changes;
 use super::request::Page;
 use super::words::{ago, command, prose, state};
@@ -123,14 +125,30 @@ fn fix(page: &Page<'_>, finding: &Finding) -> Html {
 
 fn details(page: &Page<'_>, finding: &Finding) -> Html {
     html! {
+        (unseen_failure(page, finding).unwrap_or_default())
         @for effect in &finding.effects { (effect_line(finding, effect)) }
         (fix(page, finding))
     }
 }
 
+/// Renders that the time of a broker's fencing may not be the time of its failure.
+fn unseen_failure(page: &Page<'_>, finding: &Finding) -> Option<Html> {
+    let [id] = finding.brokers[..] else {
+        return None;
+    };
+    if BrokerPhase::of(page.image.broker(NodeId(id))) != BrokerPhase::Fenced {
+        return None;
+    }
+
+    let (fenced_at, _) = page.metadata.timeline.last_state_event(id)?;
+    let gap = describe_gap(page.gaps.before_fencing(fenced_at)?, page.now);
+    Some(html! { p { "Broker " (id) " may have failed earlier: this node has seen " (gap) "." } })
+}
+
 /// The effects, what else is known of the node, and what to do.
 fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Html {
     html! {
+        (unseen_failure(page, entry.lead_finding()).unwrap_or_default())
         @for (finding, effect) in entry.effects() { (effect_line(finding, effect)) }
         @for other in entry.other_findings() { p { (prose(&other.text)) } }
         @for finding in entry.advising_findings() { (fix(page, finding)) }
