@@ -8,6 +8,7 @@ import { createServer, get } from 'node:http';
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 
 import { KRAFTD, leaderOf, startObserver, startQuorum, until } from './cluster.mjs';
 
@@ -17,15 +18,16 @@ const axe = require('axe-core');
 
 const OUT = 'target/page/screenshots';
 const DESKTOP = { width: 1440, height: 900 };
+const PHONE = { width: 375, height: 800 };
 
 /** Opens a page; `errors` collects what its console reports. */
-async function open(t, url) {
+async function open(t, url, options = {}) {
   const browser = await chromium.launch({
     executablePath: process.env.CHROMIUM || undefined,
     args: ['--disable-gpu', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*'],
   });
   t.after(() => browser.close());
-  const context = await browser.newContext({ viewport: DESKTOP, reducedMotion: 'reduce' });
+  const context = await browser.newContext({ viewport: DESKTOP, reducedMotion: 'reduce', ...options });
   const page = await context.newPage();
   const errors = [];
   page.setDefaultTimeout(120_000);
@@ -106,7 +108,7 @@ test('three voters', async (t) => {
     await inspect(page, 'calm-dark');
     await page.emulateMedia({ colorScheme: 'light' });
     await inspect(page, 'calm');
-    await page.setViewportSize({ width: 375, height: 800 });
+    await page.setViewportSize(PHONE);
     await sees('.foot', /Protections on: [^;]*replaced-disks/);
     await inspect(page, 'phone');
     assert.ok(await page.isVisible('.bar [title^="Cluster id"]'), 'the name of the cluster');
@@ -133,7 +135,7 @@ test('three voters', async (t) => {
     await page.keyboard.type('k\n');
     await sees('.title', 'checkout.orders');
     await inspect(page, 'topic');
-    await page.setViewportSize({ width: 375, height: 800 });
+    await page.setViewportSize(PHONE);
     await inspect(page, 'topic-phone');
     assert.deepEqual(await brokenValues(page), []);
     await page.setViewportSize(DESKTOP);
@@ -225,7 +227,7 @@ test('three voters', async (t) => {
     await inspect(page, 'onset');
     await page.click('#verdict >> text=1 partition is offline: scratch-0');
     await sees('tr:has(.missing)', `after broker ${id} stopped responding`);
-    await page.setViewportSize({ width: 375, height: 800 });
+    await page.setViewportSize(PHONE);
     await inspect(page, 'partitions');
     await page.click('.missing a');
     await sees('.title', `Broker ${id}`);
@@ -253,7 +255,7 @@ test('three voters', async (t) => {
       await page.emulateMedia({ colorScheme });
       await inspect(page, colorScheme);
     }
-    await page.setViewportSize({ width: 375, height: 800 });
+    await page.setViewportSize(PHONE);
     await inspect(page, 'graph-phone', false);
     await page.setViewportSize(DESKTOP);
     const { x, y, width } = await page.locator('.offline path').boundingBox();
@@ -284,7 +286,7 @@ test('three voters', async (t) => {
     await observer.sees('#verdict.critical', 'stopped responding');
     await observer.sees('td', 'observer');
     await inspect(observer.page, 'observer');
-    await observer.page.setViewportSize({ width: 375, height: 800 });
+    await observer.page.setViewportSize(PHONE);
     await observer.page.click('header nav >> text=Overview');
     await observer.sees('.lane.offline', 'peak 1');
     await inspect(observer.page, 'observer-phone');
@@ -454,6 +456,138 @@ test('a refresh and a question', async (t) => {
     await page.fill('#access [name=super-users]', 'User:bob');
     await ask('User:bob', 'Write', 'User:bob is a super user');
     await inspect(page, 'assumptions');
+  });
+});
+
+test('a period without commits', async (t) => {
+  const nodes = await startQuorum(t, 3, 300);
+  const { page, errors, sees } = await open(t, nodes[0].url, { hasTouch: true });
+  page.setDefaultTimeout(60_000);
+  const visit = async (query, viewport) => {
+    await page.setViewportSize(viewport);
+    await page.goto(nodes[0].url + query);
+    await page.evaluate(axe.source);
+  };
+  const top = async (selector) => Math.round((await page.locator(selector).boundingBox()).y);
+  const isInSight = (selector) => page.$eval(selector, (element) => {
+    const { x, y, width, height } = element.getBoundingClientRect();
+    return element.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+  });
+  /** The middle of the last hatched period. */
+  const gap = async () => {
+    const { x, y, width } = await page.locator('.unobserved').last().boundingBox();
+    return [x + width / 2, y + 40];
+  };
+  const inspectColours = async (name) => {
+    for (const colorScheme of ['dark', 'light']) {
+      await page.emulateMedia({ colorScheme });
+      await inspect(page, `${name}-${colorScheme}`, false);
+    }
+  };
+
+  await t.test('is drawn while it lasts', async () => {
+    await visit('?period=15m', DESKTOP);
+    await sees('#verdict', '3 of 3 voters in sync');
+    for (const node of nodes.slice(1)) node.signal('SIGSTOP');
+    // The generated log is from 2026, so the first gap ends at the start of the nodes.
+    await sees('#plot a:last-child', /unknown, no commits from (?!2026)/);
+    await inspect(page, 'gap-open', false);
+    for (const node of nodes.slice(1)) node.signal('SIGCONT');
+    await sees('#verdict', '3 of 3 voters in sync');
+  });
+
+  await t.test('is drawn after a freeze of all controllers, with the fencing that follows', async () => {
+    await visit('', DESKTOP);
+    const offset = async () => (await nodes[0].get('api/v1/status')).provenance.offset;
+    const first = await offset();
+    // The log must show the leader's idle interval, in case that leader survives the freeze.
+    await until(async () => await offset() > first + 3);
+    const frozenAt = Date.now();
+    for (const node of nodes) node.signal('SIGSTOP');
+    await setTimeout(12_000);
+    for (const node of nodes) node.signal('SIGCONT');
+    await until(async () => {
+      await (await leaderOf(nodes)).fenceBroker(101);
+      return (await nodes[0].get('api/v1/image/cluster/brokers/101')).fenced;
+    });
+    await sees('.band', 'broker 101 down ≥');
+    await sees('#verdict', 'Broker 101 may have failed earlier');
+    await sees('#plot a:last-child', /^[^:]*1 broker down/);
+    assert.ok(await page.getAttribute('#slider', 'min') < frozenAt);
+    await inspectColours('gap');
+    await page.mouse.move(...await gap());
+    await sees('#pointer', /unknown\sno commits from/);
+    await page.screenshot({ path: `${OUT}/gap-tooltip.png` });
+  });
+
+  await t.test('is unknown as an earlier state, and the click leaves the graph in place', async () => {
+    // The verdict must not change its height between the measurement and the click.
+    await page.evaluate(() => addEventListener('pointerup', () => {
+      window.plotTop = Math.round(document.querySelector('#plot').getBoundingClientRect().y);
+    }));
+    await page.mouse.click(...await gap());
+    await sees('#verdict.past', 'Earlier state: unknown');
+    assert.equal(await top('#plot'), await page.evaluate('plotTop'));
+    assert.equal(await page.locator('.healthy').count(), 0);
+    await inspectColours('gap-past');
+    await page.click('header nav >> text=Brokers');
+    await sees('body:not(.loading) header [aria-current]', 'Brokers');
+    await sees('#verdict.past', 'Earlier state: unknown');
+    assert.ok(await top('#timeline') < 200, 'another view has no blank space');
+  });
+
+  await t.test('an earlier state reports a frozen node', async () => {
+    for (const goesBack of [false, true]) {
+      nodes[0].signal('SIGSTOP');
+      if (goesBack) await page.click('text=Back to now');
+      await sees('#lost', /^Unknown This page is not receiving updates.*earlier state/);
+      if (!goesBack) await inspect(page, 'past-frozen', false);
+      nodes[0].signal('SIGCONT');
+      await page.locator('#lost').waitFor({ state: 'hidden' });
+      await (goesBack ? sees('#age', 'live') : sees('#verdict.past'));
+    }
+  });
+
+  await t.test('on a phone, the graph stays in place, and an earlier state says so', async () => {
+    await visit('', PHONE);
+    await page.$eval('#timeline', (timeline) => scrollBy(0, timeline.getBoundingClientRect().y - 150));
+    await page.tap('#timeline >> text=15 min');
+    await sees('#timeline [aria-current]', '15 min');
+    assert.ok(await page.evaluate('scrollY') > 0);
+    assert.ok(await isInSight('#timeline h2'));
+    await inspectColours('gap-phone');
+    await page.tap('#timeline >> text=last incident');
+    await sees('#timeline [aria-current]', 'last incident');
+    await page.touchscreen.tap(...await gap());
+    await sees('#verdict.past', 'Earlier state');
+    await inspectColours('gap-past-phone');
+    await page.evaluate(() => scrollBy(0, 600));
+    assert.ok(await isInSight('#verdict strong'));
+    await page.screenshot({ path: `${OUT}/gap-past-phone-scrolled.png` });
+  });
+
+  await t.test('has logged no error', () => assert.deepEqual(errors, []));
+});
+
+test('the keyboard reaches everything', async (t) => {
+  const [node] = await startQuorum(t, 1, 300);
+  await node.createTopic('orders', 3);
+  const { page, sees } = await open(t, `${node.url}?view=topic&name=orders`);
+
+  await t.test('the skip link leads to the verdict', async () => {
+    await page.keyboard.press('Tab');
+    await sees('a:focus', 'Skip to the content');
+    await page.keyboard.press('Enter');
+    await page.waitForURL(/#/);
+    assert.equal(await page.locator(':focus #verdict').count(), 1);
+  });
+
+  await t.test("j passes a closed section on its way to a topic's history", async () => {
+    await sees('.feed li', 'orders created');
+    for (let count = await page.locator('tr:visible, li:visible').count(); count > 0; count--) {
+      await page.keyboard.press('j');
+    }
+    assert.equal(await page.locator('.feed li:focus').count(), 1);
   });
 });
 

@@ -1,6 +1,8 @@
 // Loads views without a reload, keeps them current, and handles keys. The server renders all HTML.
 
 const RECONNECT_MS = 6_000;
+/** The node sends an event every 2 s, so a longer silence means that something is wrong. */
+const SILENCE_MS = 6_000;
 const TIMEOUT_MS = 60_000;
 const COLUMNS = 240;
 const DRAG_PX = 8;
@@ -10,7 +12,8 @@ const FIELDS = 'input:not([type=hidden], #slider), select';
 const $ = (selector) => document.querySelector(selector);
 const isPast = () => !document.body.dataset.liveMs;
 
-let loadedAt = Date.now();
+/** When the page was last loaded. For an earlier state, each event of the node counts too. */
+let confirmedAt = Date.now();
 /** Aborts the request in flight. */
 let request = null;
 let requestedAt = 0;
@@ -20,6 +23,8 @@ let failure = '';
 let isOutdated = false;
 /** Set until the document belongs to the address. */
 let isNavigating = false;
+/** Set if the navigation comes from the timeline, which must then stay under the pointer. */
+let holdsTimeline = false;
 
 // Updating the document
 
@@ -62,6 +67,7 @@ function patch(old, fresh) {
 
 function show(fresh) {
   const focused = document.activeElement;
+  const timelineTop = $('#timeline').getBoundingClientRect().top;
   document.title = fresh.title;
   patch(document.body, fresh.body);
   // A row that has moved loses the focus.
@@ -71,8 +77,20 @@ function show(fresh) {
     // A search loads its results while the user types on.
     resetForms(focused.type === 'search' ? focused.form : null);
     fixMoment();
+    document.documentElement.removeAttribute('style');
+    if (holdsTimeline) holdTimeline(timelineTop);
   }
-  [loadedAt, failure, isNavigating] = [Date.now(), '', false];
+  [confirmedAt, failure, isNavigating, holdsTimeline] = [Date.now(), '', false, false];
+}
+
+/** Puts the timeline back at `top` in the window, although what is above it has another height. */
+function holdTimeline(top) {
+  const { style } = document.documentElement;
+  const scroll = scrollY + $('#timeline').getBoundingClientRect().top - top;
+  // A window scrolls neither above the document nor below it, so blank space makes up for that.
+  style.setProperty('--held', `${Math.max(-scroll, 0)}px`);
+  style.minHeight = `${scroll + innerHeight}px`;
+  scrollTo(scrollX, scroll);
 }
 
 /** Lets the forms show the question that the page answers. */
@@ -121,7 +139,7 @@ async function load() {
 
 function refresh() {
   // An earlier state does not change, and each attempt to load one may replay the log.
-  if (isPast() && !failure && !('pending' in document.body.dataset)) return;
+  if (isPast() && $('#lost').hidden && !('pending' in document.body.dataset)) return;
   if (request) isOutdated = true;
   else load();
 }
@@ -131,12 +149,22 @@ function listen() {
   events?.close();
   if (document.hidden) return;
   events = new EventSource(new URL('page/events', location.origin + location.pathname));
-  events.onmessage = events.onerror = refresh;
+  events.onerror = refresh;
+  events.onmessage = () => {
+    confirmPast();
+    refresh();
+  };
+}
+
+function confirmPast() {
+  if (isPast()) confirmedAt = Date.now();
 }
 
 /** A verdict stands only while it is current. The next document brings it back. */
 function showAge() {
-  const isOld = !isPast() && Date.now() - loadedAt > document.body.dataset.liveMs;
+  // A hidden tab gets no events, so their absence says nothing about the node.
+  if (document.hidden) confirmPast();
+  const isOld = Date.now() - confirmedAt > (document.body.dataset.liveMs ?? SILENCE_MS);
   if (!failure && !isOld) {
     if ($('#age')) $('#age').textContent = 'live';
     return;
@@ -157,6 +185,7 @@ setInterval(() => {
 }, RECONNECT_MS);
 
 document.addEventListener('visibilitychange', () => {
+  confirmPast();
   showAge();
   listen();
 });
@@ -172,9 +201,9 @@ fixMoment();
 
 // Navigation
 
-function go(url, replace = false) {
+function go(url, { replace = false, fromTimeline = false } = {}) {
   history[replace ? 'replaceState' : 'pushState'](replace ? history.state : 'inner', '', url);
-  isNavigating = true;
+  [isNavigating, holdsTimeline] = [true, fromTimeline];
   return load();
 }
 
@@ -183,7 +212,9 @@ function submit(form) {
   if (query.get('view') === 'search' && !query.has('q')) query.delete('view');
   // A search is one entry of the history, not one for each letter.
   const current = new URLSearchParams(location.search);
-  return go(`?${query}`, form.id !== 'timeline' && current.get('view') === query.get('view'));
+  const fromTimeline = form.id === 'timeline';
+  const replace = !fromTimeline && current.get('view') === query.get('view');
+  return go(`?${query}`, { replace, fromTimeline });
 }
 
 async function copy(button) {
@@ -200,7 +231,7 @@ async function copy(button) {
 
 addEventListener('popstate', () => {
   document.activeElement.closest('input')?.blur();
-  isNavigating = true;
+  [isNavigating, holdsTimeline] = [true, false];
   load();
 });
 
@@ -214,6 +245,7 @@ addEventListener('click', async (event) => {
   }
   if (!link || link.hash || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
+  if (link.matches('#timeline .choice')) return go(link.href, { fromTimeline: true });
   await go(link.href);
   if (!link.closest('header')) $('#view').focus({ preventScroll: true });
   scrollTo(0, 0);
@@ -254,7 +286,7 @@ function goWith(name, value) {
   const query = new URLSearchParams(location.search);
   query.set(name, value);
   query.delete('page');
-  return go(`?${query}`);
+  return go(`?${query}`, { fromTimeline: true });
 }
 
 function release() {
@@ -288,9 +320,11 @@ addEventListener('pointerup', ({ target, clientX }) => {
   if (Math.abs(clientX - start) > DRAG_PX) return goWith('period', `${from}-${until + 1}`);
   const link = target.closest('#plot a');
   if (!link) return goWith('at', iso(from));
+  // Before the history, there is no state to show.
+  if (!link.hasAttribute('href')) return;
   // Trouble may fill only a part of its first and last column. The link has the exact offset.
   const [{ left, right }, column] = [link.getBoundingClientRect(), $('#plot').clientWidth / COLUMNS];
-  if (right - left < 3 * column) return go(link.getAttribute('href'));
+  if (right - left < 3 * column) return go(link.getAttribute('href'), { fromTimeline: true });
   return goWith('at', iso(timeAt(clamp(clientX, left + column, right - column))));
 });
 
@@ -302,7 +336,8 @@ function focusRow(row) {
 }
 
 function move(step) {
-  const rows = [...document.querySelectorAll(ROWS)];
+  // A row in a closed section cannot take the focus.
+  const rows = [...document.querySelectorAll(ROWS)].filter((row) => row.checkVisibility());
   focusRow(rows[rows.indexOf(document.activeElement.closest(ROWS)) + step]);
 }
 
@@ -315,7 +350,7 @@ function leave() {
   if ($('#keys').matches(':popover-open')) $('#keys').hidePopover();
   else if (document.activeElement.matches('input, select')) document.activeElement.blur();
   else if (history.state) history.back();
-  else if (location.search) go('?', true);
+  else if (location.search) go('?', { replace: true });
 }
 
 const KEYS = {
