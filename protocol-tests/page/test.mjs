@@ -244,7 +244,7 @@ test('three voters', async (t) => {
     const second = all['checkout.orders'][0].replicas.find((id) => id !== first);
     await leader.configureTopic('checkout.orders', 'min.insync.replicas', '3');
     await leader.fenceBroker(second);
-    await sees('.band', RegExp(`broker ${second} down \\d+ (s|min)`));
+    await sees('.band', RegExp(`broker ${second} down (≥ )?\\d+ (s|min)`));
     await inspect(page, 'incident');
     for (const id of [first, second]) await leader.returnBroker(id, Object.values(all));
     await sees('#verdict', '4,829 partitions online');
