@@ -599,6 +599,62 @@ async function serve(t, handle) {
   return `http://127.0.0.1:${server.address().port}/`;
 }
 
+test('an undo and a typed time', async (t) => {
+  const [node] = await startQuorum(t, 1, 300);
+  await node.createTopic('orders', 3);
+  await node.configureTopic('orders', 'retention.ms', '604800000');
+  await node.configureTopic('orders', 'segment.ms', '7200000');
+  const { page, sees } = await open(t, `${node.url}?view=changes&utm_source=chat`);
+  page.setDefaultTimeout(30_000);
+  const offset = await page.textContent('tr:has-text("segment.ms") a[title^="Show the state"]');
+  const type = async (time) => {
+    await page.fill('#at', time);
+    await page.press('#at', 'Enter');
+  };
+
+  await t.test('a typo keeps the earlier state, and now leaves it', async () => {
+    await type(offset);
+    await sees('#verdict.past', `after offset ${offset}`);
+    await type('9:66');
+    await sees('body:not(.loading) #at-error', 'neither');
+    await sees('#verdict.past', `after offset ${offset}`);
+    assert.equal(new URL(page.url()).search, `?view=changes&at=${offset.replace(',', '')}`);
+    await type('now');
+    await sees('#age', 'live');
+  });
+
+  await t.test('an undo stays as it was opened, until a reload', async () => {
+    await node.configureTopic('orders', 'retention.ms', '60000');
+    await node.configureTopic('orders', 'segment.ms', '3600000');
+    await sees('tr', '2 h -> 1 h');
+    await page.goto(`${node.url}?view=undo&since=${+offset.replace(',', '') + 1}`);
+    await page.evaluate(axe.source);
+    await sees('#view', 'Done: 0 of 2 commands');
+    const commands = () => page.locator('#view .command code').allTextContents();
+    const opened = await commands();
+
+    await node.configureTopic('orders', 'segment.ms', '7200000');
+    await sees('#view', 'Done: 1 of 2 commands');
+    assert.deepEqual(await commands(), opened);
+    await inspect(page, 'undo-half-done', false);
+    await node.configureTopic('orders', 'retention.ms', '604800000');
+    await sees('#view', 'the old values are back');
+    assert.deepEqual(await commands(), opened);
+
+    await page.reload();
+    await sees('#view', 'These changes cancel each other out');
+  });
+
+  await t.test('the button of a comment copies its command', async () => {
+    await page.goto(`${node.url}?view=changes`);
+    await page.click('tr:has-text("1 min -> 7 d") >> text=Details and undo');
+    await page.click('text=Copy without #');
+    assert.match(await page.evaluate(() => String(getSelection())), /^kafka-configs.sh .*=60000\s*$/);
+    await page.evaluate(axe.source);
+    await inspect(page, 'undo-comment', false);
+  });
+});
+
 test('the token', async (t) => {
   const [node] = await startQuorum(t, 1, 0, 'metrics');
   const token = readFileSync(`${node.dir}/kraftd-http-token`, 'utf8').trim();

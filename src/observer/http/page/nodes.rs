@@ -426,10 +426,14 @@ fn state_details(page: &Page<'_>, id: NodeId, label: &str) -> Option<(String, Op
     // An event such as "was fenced" would only repeat the label.
     let is_repetition = words.ends_with(label) || label == SHUTTING_DOWN;
     if is_repetition {
-        Some((" since ".to_owned(), Some(time)))
-    } else {
-        Some((format!(", {words} at "), Some(time)))
+        return Some((" since ".to_owned(), Some(time)));
     }
+
+    // A fencing right after a gap does not tell when the broker has failed.
+    let is_fenced = page.image.broker(id).is_some_and(|broker| broker.fenced);
+    let is_time_known = !is_fenced || page.gaps.before_fencing(time).is_none();
+    let preposition = if is_time_known { "at" } else { "before" };
+    Some((format!(", {words} {preposition} "), Some(time)))
 }
 
 fn describe_broker(page: &Page<'_>, id: NodeId, values: &mut Values<'_>) {

@@ -8,9 +8,9 @@ use kraftd_diagnosis::stop::Answer;
 use kraftd_diagnosis::{Check, ClusterFacts, Severity, Verdict};
 use maud::{Html, html};
 
+use super::gaps::Gaps;
 use super::search::Term;
 use crate::observer::history::change::Change;
-use super::gaps::Gaps;
 use crate::observer::history::feed::Event;
 use crate::observer::http::facts::Facts;
 use crate::observer::http::query::Query;
