@@ -137,7 +137,7 @@ fn reported_defaults(
     end: &Past,
 ) -> anyhow::Result<ReportedDefaults> {
     if let Some(brokers) = remote.brokers()? {
-        let query = async |client: &Client| defaults_of(&brokers, client).await;
+        let query = async |client: &Client| defaults_of(brokers, client).await;
         return Ok(network::with_client(remote.broker_client()?, None, query)?);
     }
     if origin.committed().is_none() || remote.names_brokers() {

@@ -197,8 +197,10 @@ impl Series {
     fn note_pause_before(&mut self, batch: &Batch) {
         // The first batch of a series has no epoch to compare with, but a leader always begins
         // with a control batch.
-        let previous_epoch = self.epoch.replace(batch.epoch());
-        let is_new_epoch = previous_epoch.map_or(batch.is_control(), |old| old != batch.epoch());
+        let is_new_epoch = match self.epoch.replace(batch.epoch()) {
+            Some(previous) => previous != batch.epoch(),
+            None => batch.is_control(),
+        };
         if is_new_epoch {
             self.last_no_op = None;
             self.idle_interval_ms = None;
