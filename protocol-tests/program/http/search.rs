@@ -90,8 +90,15 @@ fn config_is_found_as_key_and_value_wherever_a_topic_has_it() {
     let rows = found(&client, "topics", unclean);
     assert!(rows.iter().all(|row| row.contains(unclean)), "{rows:?}");
 
-    // Several words must be whole values: the end of one and the start of the next are no match.
-    for (term, count) in [("B segment.bytes", 1), ("c\tcompact", 1), ("b clean", 0)] {
+    // Among several words, a number or a very short word must be a whole value.
+    for (term, count) in [
+        ("B segment.bytes", 1),
+        ("c\tcompact", 1),
+        ("b segment", 1),
+        ("segment.bytes = 104857600", 2),
+        ("segment 1048", 0),
+        ("se bytes", 0),
+    ] {
         assert_eq!(found(&client, "configs", term).len(), count, "{term}");
     }
 }
@@ -127,6 +134,7 @@ fn exact_name_comes_first_in_any_letter_case() {
         let rows = found(&client, view, term);
         assert!(rows[0].starts_with(first), "{view}, {term}: {rows:?}");
     }
+    assert_eq!(found(&client, "changes", "user:b read").len(), 1);
 }
 
 #[test]
@@ -140,6 +148,7 @@ fn stored_value_finds_the_row_that_shows_it_in_another_form() {
 
     search_shows(&client, "3600000", &["7 d -> 1 h"]);
     search_shows(&client, "1048576", &["Quotas1", "1,048,576"]);
+    search_shows(&client, "1048576.0", &["Quotas1", "Changes1"]);
     search_shows(&client, "User:alice", &["Quotas1", "Changes1"]);
     search_shows(&client, "metadata.version", &["Features1", "Changes1"]);
     assert_eq!(found(&client, "diff&at=0", "retention.ms=3600000").len(), 1);

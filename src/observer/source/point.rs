@@ -65,8 +65,8 @@ pub enum ParsePointError {
     )]
     UnknownFormat,
     #[error(
-        "read as {}, which is in the future; it is now {}. Add a date for an earlier day, or a \
-         zone such as +02:00 for a local time",
+        "read as {}, which is in the future; it is now {}. Without a date, a time is \
+         today's; without a zone such as +02:00, it is UTC",
         dated(*time),
         dated(*now)
     )]

@@ -12,9 +12,9 @@ use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_WARNING, MayLose};
 use super::step::Step;
 use crate::observer::history::change::Change;
 
-const UNREPORTED: &str = "A broker's default for this config is unknown. kraftd reads it with \
-    --bootstrap-server, from a running broker that has applied its dynamic configs. Until you \
-    decide, brokers keep deleting by the present value.";
+const UNREPORTED: &str = "A broker's default for this config is unknown. To read it, kraftd \
+    needs --bootstrap-server, and that broker must run and have applied its dynamic configs. Until \
+    you decide, brokers keep deleting by the present value.";
 
 /// Adds notes on the risks of a step. A command that can cost messages becomes a comment, and one
 /// that Kafka's tool cannot run is removed.

@@ -50,6 +50,8 @@ fn describe(acl: &Acl, values: &mut Values<'_>) {
 
     values.add(describe_acl(acl));
     values.add(&acl.host);
+    // `kafka-acls.sh` takes `DescribeConfigs` for `DESCRIBE_CONFIGS`.
+    values.add(names::acl_operation(acl.operation).replace('_', ""));
     values.add_all([
         names::acl_permission(acl.permission_type),
         names::acl_operation(acl.operation),

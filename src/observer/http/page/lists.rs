@@ -170,6 +170,8 @@ pub(super) fn quotas(page: &Page<'_>, size: Size) -> Html {
             values.add(names::quota_entity(entity));
             values.config(key, &value.to_string());
             values.config(key, &shown_quota(*value));
+            // `kafka-configs.sh` and the history print a whole number as `1048576.0`.
+            values.config(key, &format!("{value:?}"));
         },
         |(entity, key, value)| {
             [names::quota_entity(entity), key.clone(), shown_quota(value)].map(text)

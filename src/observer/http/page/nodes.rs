@@ -290,6 +290,12 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Html {
     labels.sort_unstable_by_key(|label| (*label == ACTIVE, *label));
     let groups = labels.chunk_by(|a, b| a == b);
     let note = list(groups.map(|group| format!("{} {}", group.len(), group[0])));
+    // The counts are those of all brokers, so they would contradict a filtered list.
+    let note = if page.term.is_empty() {
+        note
+    } else {
+        String::new()
+    };
     let table = Table::new("Brokers", size, BROKER_COLUMNS).note(note);
     table.render_found(
         page,

@@ -1,8 +1,8 @@
 //! The text that a user searches for, and the one rule by which it matches a row.
 //!
 //! Each table names the [`Values`] of a row: as they are stored, and as the page shows them. A row
-//! matches if one value contains the term, or if each word of the term is a whole value, as in
-//! `orders retention.ms`. The letter case never matters.
+//! matches if one value contains the term, or if its values have each word of the term, as in
+//! `orders retention`. The letter case never matters.
 
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
@@ -17,6 +17,8 @@ use crate::observer::history::change::config_time;
 pub(crate) const SEPARATOR: char = '\t';
 /// A term finds an id from this length on. A shorter one would occur in many ids by chance.
 const ID_CHARS_MIN: usize = 8;
+/// A word of several finds a part of a value from this length on.
+const PARTIAL_WORD_CHARS_MIN: usize = 3;
 /// The values of most rows fit into this many bytes.
 const USUAL_ROW_BYTES: usize = 256;
 
@@ -41,7 +43,7 @@ impl Rank {
 pub(crate) struct Term {
     typed: String,
     folded: String,
-    /// Each word or copied cell of `folded`, between two separators.
+    /// Each word or copied cell of `folded`. One that must be a whole value has two separators.
     words: BTreeSet<String>,
 }
 
@@ -49,6 +51,17 @@ pub(crate) struct Term {
 /// the upper case `SS`, but `ẞ` is upper case already.
 fn fold(text: &str) -> String {
     text.to_lowercase().to_uppercase()
+}
+
+/// The text that a row's values must contain to have `word`. A number or a very short word would
+/// occur in many values by chance, so it must be a whole value.
+fn pattern_of(word: &str) -> String {
+    let is_number = !word.contains(char::is_alphabetic);
+    if is_number || word.chars().count() < PARTIAL_WORD_CHARS_MIN {
+        format!("{SEPARATOR}{word}{SEPARATOR}")
+    } else {
+        word.to_owned()
+    }
 }
 
 impl Term {
@@ -59,11 +72,13 @@ impl Term {
         // A copied cell can have spaces of its own.
         let has_cells = folded.contains(SEPARATOR);
         let words = folded.split(if has_cells { SEPARATOR } else { ' ' });
-        let words = words.map(str::trim).filter(|word| !word.is_empty());
-        let words = words.map(|word| format!("{SEPARATOR}{word}{SEPARATOR}"));
+        // A properties file may have `key = value`.
+        let words = words
+            .map(str::trim)
+            .filter(|word| !["", "="].contains(word));
 
         Self {
-            words: words.collect(),
+            words: words.map(pattern_of).collect(),
             typed,
             folded,
         }
