@@ -13,7 +13,7 @@ use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
 use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Period, Series, SeriesRecorder};
 use kraftd_diagnosis::{Condition, Counts, MinIsrDefaults};
 
-use super::page::shows;
+use super::page::{shows, text_of};
 use super::*;
 use crate::harness::fixture::copy;
 
@@ -208,6 +208,7 @@ fn copied_directory_shows_an_incident_that_has_ended() {
     kraftd.call(1, &heartbeat);
     create(&kraftd, 0..20);
     live.await_text("/", "44 partitions online");
+    live.await_text("/", "Up for");
     let (dir, (client, line)) = (tempfile::tempdir().unwrap(), Client::new(""));
     kraftd.server.stop_with_log();
     copy(Path::new(kraftd.node.root()), &dir.path().join("copy"));
@@ -227,9 +228,15 @@ fn copied_directory_shows_an_incident_that_has_ended() {
         "broker 7 was down ",
         "Nothing is known before ",
         "14 more rows not shown",
-        "HostUp for",
     ];
     shows(&client, "period=all", &parts);
+
+    // A copy does not show whether the broker still runs.
+    let stale = client.await_reply("/", |page| {
+        text_of(&page.body).contains("unknown, was active")
+    });
+    assert!(!stale.body.contains("Up for"));
+
     let (before, _) = page
         .split_once(r#"" tabindex="-1"><desc>4 offline"#)
         .unwrap();
