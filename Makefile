@@ -10,7 +10,7 @@ REFERENCE := 4.4.0
 export KAFKA ?= $(REFERENCE)
 # Some shells export the user's group under this name. Only the command line may set it.
 GROUP :=
-CRATES := kraftd kraftd-common kraftd-core kraftd-diagnosis kraftd-shell
+CRATES := kraftd $(addprefix kraftd-,common config core diagnosis network security storage)
 # Cargo with this level of optimisation for the project's own crates, and the debug assertions.
 at_level = cargo $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=$(1))
 # The one optimised build of all long tests.
@@ -66,10 +66,10 @@ quick: needs/$(BUILDING)+patch $(TASKS) ## only the tests without Java and netwo
 # The crate with the module that T begins with, as src/core/raft for T=raft::log. A stage of
 # `make test` uses the build of all crates instead.
 MODULE = $(if $(IN_STAGE),,$(filter-out tests,$(firstword $(subst ::, ,$(T)))))
-CRATE ?= $(if $(MODULE),$(foreach name,core diagnosis shell,$(if $(wildcard src/$(name)/$(MODULE)),$(name))))
+CRATE ?= $(if $(MODULE),$(foreach name,core diagnosis network security config storage,$(if $(wildcard src/$(name)/$(MODULE)),$(name))))
 
 .PHONY: unit
-unit: needs/$(BUILDING) $(TASKS) ## only the unit tests (T=raft:: or CRATE=core|diagnosis|shell builds only that crate)
+unit: needs/$(BUILDING) $(TASKS) ## only the unit tests (T=raft:: or CRATE=storage builds only that crate)
 	$(TASKS) filtered cargo test --no-fail-fast $(addprefix --package kraftd-,$(CRATE)) --lib -- $(FILTER)
 
 # These suites have programs of their own. All others are in the program `compat`.

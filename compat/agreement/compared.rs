@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use kafka_protocol::protocol::Request;
-use kraftd::observer::source::past::{self, At};
+use kraftd::inspection::source::past::{self, At};
 use kraftd_core::image::Image;
 
 use crate::differential::run::AUTHORIZER;

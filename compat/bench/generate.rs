@@ -36,11 +36,11 @@ use kraftd_core::types::features::{self, MetadataVersion};
 use kraftd_core::types::{
     Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Uuid,
 };
-use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use kraftd_shell::storage::formats::quorum_state;
-use kraftd_shell::storage::snapshot::{SnapshotFile, SnapshotWriter, bootstrap, path};
-use kraftd_shell::storage::threads::Disk;
-use kraftd_shell::storage::{OpenOptions, directory};
+use kraftd_storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_storage::formats::quorum_state;
+use kraftd_storage::snapshot::{SnapshotFile, SnapshotWriter, bootstrap, path};
+use kraftd_storage::threads::Disk;
+use kraftd_storage::{OpenOptions, directory};
 
 static BROKERS: LazyLock<i32> = LazyLock::new(|| {
     let text = std::env::var("BROKERS").unwrap_or_else(|_| "30".to_owned());

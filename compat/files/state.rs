@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use kraftd_shell::storage::reader::{Item, Role, Source};
+use kraftd_storage::reader::{Item, Role, Source};
 use serde_json::Value;
 
 use super::shown::java_tree;

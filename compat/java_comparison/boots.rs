@@ -9,7 +9,7 @@ use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProdu
 use kafka_protocol::messages::{ProduceRequest, TopicName};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::types::{Epoch, Offset};
-use kraftd_shell::net::wall_clock;
+use kraftd_security::transport::wall_clock;
 use rustix::process::Signal;
 use serde_json::Value;
 

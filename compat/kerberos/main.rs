@@ -11,11 +11,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
+use kraftd_config::{Config, Purpose, Scope};
 use kraftd_core::types::Timestamp;
-use kraftd_shell::auth::{
+use kraftd_security::auth::{
     ClientExchange, ClientLogin, LoginError, Mechanisms, NoCredentials, ServerStep, gssapi,
 };
-use kraftd_shell::config::{self, Config, Purpose, Scope};
 
 use self::phrase::phrase;
 
@@ -40,7 +40,7 @@ fn config(others: &str) -> Config {
     );
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(text.as_bytes()).unwrap();
-    config::load_for(Purpose::Storage, file.path(), &[])
+    kraftd_config::load_for(Purpose::Storage, file.path(), &[])
         .unwrap()
         .config
 }

@@ -8,8 +8,8 @@ use flate2::write::GzEncoder;
 use kraftd::cli::fsck::{SOUND, fsck};
 use kraftd_core::records::batch::{Peek, peek};
 use kraftd_core::types::Offset;
-use kraftd_shell::storage::backup::archive::with_unpacked;
-use kraftd_shell::storage::backup::rebuild::Quorum;
+use kraftd_storage::backup::archive::with_unpacked;
+use kraftd_storage::backup::rebuild::Quorum;
 
 use crate::fixtures::{list, path};
 

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kraftd_core::controller::Settings;
-use kraftd_shell::wire::fuzz;
+use kraftd_network::wire::fuzz;
 
 use crate::fixtures::{hex, list, path, rows};
 

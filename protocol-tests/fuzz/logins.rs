@@ -6,11 +6,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey};
+use kraftd_config::jvm::Options;
+use kraftd_config::{Scope, jaas};
 use kraftd_core::types::Timestamp;
-use kraftd_shell::auth::oauth::{KeySet, LOGIN_MODULE, Request, TokenSource, Validator};
-use kraftd_shell::auth::{ClientLogin, Mechanisms, NoCredentials, ServerStep};
-use kraftd_shell::config::jvm::Options;
-use kraftd_shell::config::{Scope, jaas};
+use kraftd_security::auth::oauth::{KeySet, LOGIN_MODULE, Request, TokenSource, Validator};
+use kraftd_security::auth::{ClientLogin, Mechanisms, NoCredentials, ServerStep};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 

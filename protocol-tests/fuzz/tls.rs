@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use kraftd_shell::net::fuzz;
+use kraftd_security::transport::fuzz;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm};

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use kraftd::observer::history::feed::Feed;
-use kraftd::observer::source::live::Live;
+use kraftd::inspection::history::feed::Feed;
+use kraftd::inspection::source::live::Live;
 use kraftd_common::layers::Description;
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::Request;

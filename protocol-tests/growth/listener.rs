@@ -10,10 +10,9 @@ use kafka_protocol::protocol::{self, Decodable as _, Encodable as _, HeaderVersi
 use kraftd_core::image::ScramCredential;
 use kraftd_core::node::{Answer, PublishedState, Request};
 use kraftd_core::types::ScramMechanism;
-use kraftd_shell::auth::{Credentials, TokenCredential};
-use kraftd_shell::config;
-use kraftd_shell::server::core::{Busy, Core};
-use kraftd_shell::server::{self, LogLevels, OpenFiles, Server, security};
+use kraftd_network::server::core::{Busy, Core};
+use kraftd_network::server::{self, LogLevels, OpenFiles, Server, security};
+use kraftd_security::auth::{Credentials, TokenCredential};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
@@ -112,7 +111,7 @@ struct Line {
     runtime: Runtime,
 }
 
-fn configuration(protocol: &str) -> config::Config {
+fn configuration(protocol: &str) -> kraftd_config::Config {
     let login = "org.apache.kafka.common.security.scram.ScramLoginModule required \
                  username=\"own\" password=\"secret\";";
     let keys = [
@@ -134,7 +133,9 @@ fn configuration(protocol: &str) -> config::Config {
         ),
     ];
     let texts = keys.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    config::of_texts(BTreeMap::from(texts)).unwrap().config
+    kraftd_config::of_texts(BTreeMap::from(texts))
+        .unwrap()
+        .config
 }
 
 fn encode<R: protocol::Request>(version: i16, request: &R) -> Bytes {

@@ -23,7 +23,7 @@ mod row;
 mod voters;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kraftd_shell::wire::served_api;
+use kraftd_network::wire::served_api;
 
 use self::cluster::Sizes;
 use self::quorum::Quorum;

@@ -3,14 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::replace::Replacement;
-use kraftd_shell::storage::backup::staged::NewConfigFile;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::LogOrigin;
-use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use kraftd_shell::storage::fs::SyncCallSite;
-use kraftd_shell::storage::listing::PARTITION_DIR;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::replace::Replacement;
+use kraftd_storage::backup::staged::NewConfigFile;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::formats::origin_file::LogOrigin;
+use kraftd_storage::formats::quorum_state::QUORUM_STATE_FILE;
+use kraftd_storage::fs::SyncCallSite;
+use kraftd_storage::listing::PARTITION_DIR;
 
 use super::backup::{FOLDER, identity, write_folder};
 use super::memory::Memory;

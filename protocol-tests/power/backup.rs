@@ -5,13 +5,13 @@ use std::path::Path;
 
 use kraftd_core::records::{NoOpRecord, Record};
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp, Uuid};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::archive;
-use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::LogOrigin;
-use kraftd_shell::storage::fs::SyncCallSite;
-use kraftd_shell::storage::listing::PARTITION_DIR;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::archive;
+use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::formats::origin_file::LogOrigin;
+use kraftd_storage::fs::SyncCallSite;
+use kraftd_storage::listing::PARTITION_DIR;
 use tempfile::TempDir;
 
 use super::memory::Memory;

@@ -12,8 +12,8 @@ use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
 use kraftd_core::types::{
     Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Token,
 };
-use kraftd_shell::storage::snapshot::{self, SnapshotWriter};
-use kraftd_shell::storage::store::Job;
+use kraftd_storage::snapshot::{self, SnapshotWriter};
+use kraftd_storage::store::Job;
 
 use super::memory::Memory;
 use super::process::Process;

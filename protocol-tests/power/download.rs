@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
-use kraftd_shell::storage::copy::{CopiedSegment, CopiedSnapshot};
-use kraftd_shell::storage::fs::SyncCallSite;
+use kraftd_storage::copy::{CopiedSegment, CopiedSnapshot};
+use kraftd_storage::fs::SyncCallSite;
 
 use super::memory::Memory;
 

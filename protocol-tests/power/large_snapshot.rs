@@ -5,8 +5,8 @@ use std::sync::Arc;
 use kraftd_core::disk::{Command, Completion, Content, SnapshotOrder};
 use kraftd_core::records::{Record, TopicRecord, VersionedRecord};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
-use kraftd_shell::storage::snapshot;
-use kraftd_shell::storage::store::Job;
+use kraftd_storage::snapshot;
+use kraftd_storage::store::Job;
 
 use super::life::Life;
 use super::state::partition;

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use kraftd_core::disk::Command;
 use kraftd_core::raft::LossSeverity;
 use kraftd_core::types::{OffsetAndEpoch, SplitMix, Timestamp};
-use kraftd_shell::storage::snapshot;
-use kraftd_shell::storage::store::Job;
+use kraftd_storage::snapshot;
+use kraftd_storage::store::Job;
 
 use super::commands::{Commands, snapshot_file};
 use super::laws::{self, Damage, Promise, Verdict, has_extension, law};

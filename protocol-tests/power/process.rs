@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use kraftd_core::disk::{Command, Completion};
 use kraftd_core::types::Instant;
-use kraftd_shell::storage::fs::SyncCallSite;
-use kraftd_shell::storage::store::{Job, Store};
+use kraftd_storage::fs::SyncCallSite;
+use kraftd_storage::store::{Job, Store};
 
 use super::laws::Promise;
 use super::memory::Memory;

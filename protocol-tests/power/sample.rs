@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use kraftd_shell::storage::fs::SyncCallSite;
+use kraftd_storage::fs::SyncCallSite;
 
 use super::life::{Life, STEPS};
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::slice;
 
-use kraftd_shell::storage::fs::SyncCallSite;
+use kraftd_storage::fs::SyncCallSite;
 use regex::Regex;
 
 use super::examiner::Examiner;
@@ -101,7 +101,7 @@ fn violation_in_rare_life(site: SyncCallSite) -> Option<String> {
 pub(crate) fn expect_each_sync_needed() {
     let call = Regex::new(r"\b(sync|sync_(all|data|dir|parent|path)|fsync|fdatasync)\(");
     let mut open = BTreeSet::new();
-    find_syncs(Path::new("src/shell/storage"), &call.unwrap(), &mut open);
+    find_syncs(Path::new("src/storage"), &call.unwrap(), &mut open);
     let all = open.clone();
     let mut seen = BTreeSet::<SyncCallSite>::new();
     for step in ALL.iter() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use kraftd_core::types::SplitMix;
-use kraftd_shell::storage::fs::SyncCallSite;
+use kraftd_storage::fs::SyncCallSite;
 
 use super::memory::Memory;
 

@@ -18,7 +18,7 @@ fn found(pattern: &str, text: &str) -> Vec<String> {
 }
 
 fn source(path: &str) -> String {
-    fs::read_to_string(root().join("src/observer/http").join(path)).unwrap()
+    fs::read_to_string(root().join("src/inspection/http").join(path)).unwrap()
 }
 
 #[test]

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use kraftd::observer::source::past::{self, At};
+use kraftd::inspection::source::past::{self, At};
 use kraftd_core::raft::VoterNode;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{FeatureLevelRecord, Record, TopicRecord};
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, SplitMix, Timestamp, Uuid};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
-use kraftd_shell::storage::listing::PARTITION_DIR;
-use kraftd_shell::storage::reader::log_path;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
+use kraftd_storage::listing::PARTITION_DIR;
+use kraftd_storage::reader::log_path;
 
 use crate::harness::process::run;
 use crate::harness::program::kraftd;

@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kraftd::observer::source::past::{self, At};
+use kraftd::inspection::source::past::{self, At};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{Record, ZkMigrationStateRecord};
 use kraftd_core::types::Epoch;

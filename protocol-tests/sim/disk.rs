@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use kraftd_core::disk::Recovered;
 use kraftd_core::raft::{ControlRecord, Loss, QuorumState, VoterNode};
 use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
-use kraftd_shell::storage::StorageFault;
-use kraftd_shell::storage::directory::{self, DirectoryOptions, OpenedDirectories, PARTITION_DIR};
-use kraftd_shell::storage::store::Store;
+use kraftd_storage::StorageFault;
+use kraftd_storage::directory::{self, DirectoryOptions, OpenedDirectories, PARTITION_DIR};
+use kraftd_storage::store::Store;
 
 use crate::journal::Journal;
 use crate::laws::log_matching;

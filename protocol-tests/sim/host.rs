@@ -7,8 +7,8 @@ use kraftd_core::raft::{
     ControlRecord, Loss, Peer, PeerName, Raft, RaftConfig, RecoveryOptions, VoterNode,
 };
 use kraftd_core::types::{NodeId, Offset, ReplicaKey, Uuid};
-use kraftd_shell::storage::directory::DirectoryOptions;
-use kraftd_shell::storage::{MetaProperties, RepairOptions};
+use kraftd_storage::directory::DirectoryOptions;
+use kraftd_storage::{MetaProperties, RepairOptions};
 
 use crate::cluster::CLUSTER;
 use crate::config::{Config, Setup};

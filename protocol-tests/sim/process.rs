@@ -11,8 +11,8 @@ use kraftd_core::node::{Node, NodeParts, SnapshotRules, StoredFiles};
 use kraftd_core::raft::{Raft, RaftConfig, RecoveryOptions};
 use kraftd_core::records::ControllerEndpoint;
 use kraftd_core::types::{Instant, Offset, SplitMix, Uuid};
-use kraftd_shell::storage::directory::OpenedDirectories;
-use kraftd_shell::storage::store::{Job, Store};
+use kraftd_storage::directory::OpenedDirectories;
+use kraftd_storage::store::{Job, Store};
 
 use crate::laws::surveys_valid;
 

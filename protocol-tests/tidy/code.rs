@@ -29,10 +29,16 @@ impl Source {
         }
     }
 
-    /// The module in the file's part, such as `raft` for `src/core/raft/log/mod.rs`. The diagnosis,
-    /// `runtime` and `cli` each count as one module.
+    /// The module in the file's part, such as `raft` for `src/core/raft/log/mod.rs`. Each part that is
+    /// not in `roots` counts as one module.
     pub(crate) fn module(&self) -> Option<&str> {
-        let roots = ["src/core/", "src/shell/", "src/observer/", "src/"];
+        let roots = [
+            "src/core/",
+            "src/inspection/",
+            "src/network/",
+            "src/security/",
+            "src/",
+        ];
         let below = roots.iter().find_map(|root| self.path.strip_prefix(root))?;
         let module = below.split('/').next()?.trim_end_matches(".rs");
         (!["lib", "main", "mod", "tests"].contains(&module)).then_some(module)

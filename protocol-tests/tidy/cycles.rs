@@ -10,7 +10,7 @@ use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// The folders of the crates.
-const ROOTS: [&str; 11] = [
+const ROOTS: [&str; 14] = [
     "protocol-tests/tasks/",
     "protocol-tests/fuzz/",
     "protocol-tests/sim/",
@@ -18,9 +18,12 @@ const ROOTS: [&str; 11] = [
     "protocol-tests/",
     "compat/",
     "src/common/",
+    "src/config/",
     "src/core/",
     "src/diagnosis/",
-    "src/shell/",
+    "src/network/",
+    "src/security/",
+    "src/storage/",
     "src/",
 ];
 /// Names of other crates and renamed items can look like an endless chain of re-exports.
@@ -149,12 +152,15 @@ fn absolute(module: &[String], path: &str) -> Name {
 fn cycle_found_through_groups_and_re_exports() {
     let count = |text: &str| {
         let sources = [
-            Source::new("src/shell/server/mod.rs", "pub use a::A;\npub use b::B;\n"),
             Source::new(
-                "src/shell/server/a.rs",
+                "src/network/server/mod.rs",
+                "pub use a::A;\npub use b::B;\n",
+            ),
+            Source::new(
+                "src/network/server/a.rs",
                 "use super::{\n    B,\n    Own,\n};\n",
             ),
-            Source::new("src/shell/server/b.rs", text),
+            Source::new("src/network/server/b.rs", text),
         ];
         cycles(&sources).len()
     };

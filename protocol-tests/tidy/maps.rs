@@ -7,10 +7,10 @@ pub(crate) const MAPS: [&str; 7] = [
     "src/core/controller/mod.rs",
     "src/core/raft/mod.rs",
     "src/diagnosis/lib.rs",
-    "src/observer/history/mod.rs",
-    "src/observer/source/mod.rs",
-    "src/observer/tree/mod.rs",
-    "src/shell/storage/mod.rs",
+    "src/inspection/history/mod.rs",
+    "src/inspection/source/mod.rs",
+    "src/inspection/tree/mod.rs",
+    "src/storage/lib.rs",
 ];
 
 /// The rows of one map, each with whether its file has its function.

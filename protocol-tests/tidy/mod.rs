@@ -121,9 +121,9 @@ fn each_logger_names_a_module() {
     for module in modules {
         // `public_target` in `cli/logging.rs` renames this one.
         let module = module.replace("server.peer", "client.peer");
-        let exists = ["src", "src/core", "src/shell"].iter().any(|part| {
+        let exists = ["src", "src/core", "src/network"].iter().any(|part| {
             let path = root().join(part).join(module.replace('.', "/"));
-            path.join("mod.rs").exists() || path.with_extension("rs").exists()
+            path.is_dir() || path.with_extension("rs").exists()
         });
         assert!(exists, "a logger names {module}: keep that module");
     }
@@ -142,7 +142,8 @@ fn pure_crates_build_without_tokio_and_rustls() {
     };
     assert_eq!(libraries("kraftd-core"), [false, false]);
     assert_eq!(libraries("kraftd-diagnosis"), [false, false]);
-    assert_eq!(libraries("kraftd-shell"), [true, true]);
+    assert_eq!(libraries("kraftd-config"), [false, false]);
+    assert_eq!(libraries("kraftd-network"), [true, true]);
 }
 
 /// A test's library can turn on a feature of another one. Cargo would then compile that library and

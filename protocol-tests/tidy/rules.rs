@@ -18,18 +18,18 @@ controller: image keys records types
 disk: raft records types
 node: controller disk image raft records types
 
-buffers:
-config:
-storage: buffers config
 pki:
-auth: config pki
-net: auth config pki
+auth: pki
+transport: auth pki
+
 wire:
 open_files:
-client: auth config net open_files wire
-server: auth buffers client config net open_files storage wire
+client: open_files wire
+server: client open_files wire
 
 common:
+config:
+storage:
 diagnosis:
 
 version:
@@ -50,7 +50,7 @@ std::time | take `now: types::Instant` as an argument
 SystemTime | take the wall clock as an argument
 new_v4 | take a seeded `types::SplitMix` as an argument
 std::fs | emit a storage command; `storage` does the IO
-std::io | emit a storage command or a request; the shell does the IO
+std::io | emit a storage command or a request; `runtime` does the IO
 std::net | emit a request; `server` does the IO
 std::env | take the setting as an argument; `config` reads it
 std::process | return an error; `node` decides whether the process stops
@@ -88,23 +88,23 @@ fn finding(source: &Source, line: usize, text: String) -> Finding {
 
 /// The paths in `src` that may read the wall clock, with what they need it for.
 const WALL_CLOCK_READERS: &str = "
-core/types/time.rs runtime/clock.rs shell/net/clock.rs shell/net/mod.rs | the clocks themselves
+core/types/time.rs runtime/clock.rs security/transport/clock.rs security/transport/mod.rs | the clocks themselves
 core/node/leader/ core/node/snapshots/ core/raft/leader/mod.rs | timestamps in records
-shell/storage/formats/ | timestamps in files
+storage/formats/ | timestamps in files
 core/node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
 core/raft/describe.rs runtime/observer/fallback.rs | the time of a report
 core/raft/extensions/recovery/ core/image/gap.rs cli/recover/ | the epochs after a loss
 core/raft/extensions/conflict.rs | the time that names a conflict
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
-shell/client/brokers/log_ends/extents.rs | the age of messages
+network/client/brokers/log_ends/extents.rs | the age of messages
 core/raft/extensions/procedures/status.rs | the clock in a node's status
-shell/wire/raft/local_status.rs | the clock in a node's status
-shell/net/oauth/ shell/net/tls/ runtime/security.rs runtime/client.rs | validity periods
+network/wire/raft/local_status.rs | the clock in a node's status
+security/transport/oauth/ security/transport/tls/ runtime/security.rs runtime/client.rs | validity periods
 runtime/client_reload.rs | validity periods
-shell/server/login.rs shell/client/peer/login.rs | validity periods of logins
+network/server/login.rs network/client/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
-observer/source/point.rs cli/history.rs cli/collect/mod.rs | ages of records
+inspection/source/point.rs cli/history.rs cli/collect/mod.rs | ages of records
 cli/logging.rs cli/quorum/mod.rs cli/storage_tool/ | timestamps in the output
 ";
 
@@ -140,7 +140,7 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
     };
     let mut found = Vec::new();
     for (line, path) in crate_paths(source) {
-        let path = path.trim_start_matches("observer::");
+        let path = path.trim_start_matches("inspection::");
         let target = path.split("::").next().unwrap_or_default();
         let is_module = modules.iter().any(|(name, _)| *name == target);
         let is_allowed = allowed.split(' ').any(|name| name == target);

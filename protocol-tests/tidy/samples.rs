@@ -10,12 +10,12 @@ const SAMPLES: &str = r##"
 imports src/core/raft/a.rs | use crate::image::Image; | 1: `raft` must not import `image`
 imports src/core/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
 imports src/core/image/mod.rs | use crate::{\n types::A,\n node::{B},\n}; | 1: `image` must not
-imports src/shell/wire/a.rs | use crate::net::Stream; | 1: `wire` must not import `net`
-imports src/shell/pki/a.rs | use crate::config::Scope; | 1: `pki` must not import `config`
-imports src/observer/http/a.rs | use crate::cli::A; | 1: `http` must not import `cli`
-imports src/observer/source/a.rs | use crate::observer::http::A; | 1: `source` must not
-imports src/observer/history/a.rs | use crate::observer::source::A; | 1: `history` must not
-imports src/observer/tree/a.rs | use crate::observer::history::A; | 1: `tree` must not
+imports src/network/wire/a.rs | use crate::net::Stream; | 1: `wire` must not import `net`
+imports src/security/pki/a.rs | use crate::config::Scope; | 1: `pki` must not import `config`
+imports src/inspection/http/a.rs | use crate::cli::A; | 1: `http` must not import `cli`
+imports src/inspection/source/a.rs | use crate::inspection::http::A; | 1: `source` must not
+imports src/inspection/history/a.rs | use crate::inspection::source::A; | 1: `history` must not
+imports src/inspection/tree/a.rs | use crate::inspection::history::A; | 1: `tree` must not
 imports src/core/raft/mod.rs | use kafka_protocol::messages; | 1: only `controller`,
 imports src/attic/mod.rs | | 1: `attic` is unknown
 imports src/core/controller/mod.rs | use crate::image::Image; |
@@ -35,13 +35,13 @@ purity src/core/raft/a.rs | let a = "Mutex \" HashMap"; let b = 'x'; |
 purity src/core/raft/a.rs | let a = r#"Mutex " HashMap"#; |
 purity src/core/raft/a.rs | let a = MyHashMapLike; |
 purity src/core/raft/tests/mod.rs | use std::collections::HashMap; |
-purity src/shell/server/a.rs | use std::collections::HashMap; |
+purity src/network/server/a.rs | use std::collections::HashMap; |
 purity src/core/disk/a.rs | use std::{\n fs, io}; | 1: `std::fs` in a; 1: `std::io` in a
 purity src/core/node/a.rs | let id = Uuid::new_v4(); | 1: `new_v4` in a pure module
-wall_clock src/observer/http/a.rs | let ms = age_ms(at, wall_clock()); | 1: reads the wall clock
+wall_clock src/inspection/http/a.rs | let ms = age_ms(at, wall_clock()); | 1: reads the wall clock
 wall_clock src/core/raft/leader/progress.rs | last_fetch = now.wall; | 1: reads the wall clock
 wall_clock src/core/raft/leader/progress.rs | let time = now.wall_at(last_fetch); |
-wall_clock src/shell/net/oauth/a.rs | let now = wall_clock(); |
+wall_clock src/security/transport/oauth/a.rs | let now = wall_clock(); |
 tests compat/a.rs | #[ignore = "slow"] | 1: make the test
 tests compat/files/a.rs | #[test] | 1: name the scene's group
 tests src/a.rs | #[path = "b.rs"]\n#[path = "../compat/b.rs"] | 1: `#[path]` is for

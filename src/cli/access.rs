@@ -15,7 +15,7 @@ use super::addresses::SourceArgs;
 use super::collect::{Collector, Wanted};
 use super::report;
 use super::terminal::Text;
-use crate::observer::source::observation::{Doubt, Observation};
+use crate::inspection::source::observation::{Doubt, Observation};
 
 /// Without `--all`, the most notes that are printed below the answer. The lines about assumptions
 /// are always printed, and do not count.

@@ -11,10 +11,10 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use kraftd_common::drill::is_drill_id;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, OneLine};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::archive;
-use kraftd_shell::storage::backup::rebuild::NewLogDirectory;
-use kraftd_shell::storage::directory::random_id;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::archive;
+use kraftd_storage::backup::rebuild::NewLogDirectory;
+use kraftd_storage::directory::random_id;
 use serde_json::json;
 
 use super::addresses::FetchArgs;
@@ -22,7 +22,7 @@ use super::past::{self, Past};
 use super::remote::Remote;
 use super::streams::{STDERR, STDOUT};
 use super::{json_error, path, report, timeout, verified};
-use crate::observer::source::origin::Origin;
+use crate::inspection::source::origin::Origin;
 
 /// The node id in a backup. No controller has it, so an unpacked backup cannot start as a voter
 /// that forgot its vote.

@@ -13,7 +13,7 @@ use kraftd_diagnosis::facts::broker::BrokerFacts;
 use kraftd_diagnosis::facts::source::SourceKind;
 use kraftd_diagnosis::stop::{Answer, Nodes, Question, Reply, restart_waves};
 use kraftd_diagnosis::{Fact, Severity};
-use kraftd_shell::client::brokers::{answering_brokers, closed_brokers};
+use kraftd_network::client::brokers::{answering_brokers, closed_brokers};
 use serde_json::json;
 
 use super::addresses::SourceArgs;
@@ -21,7 +21,7 @@ use super::collect::{Collector, Extent, Wanted, denial, findings_of_quorum, now}
 use super::report;
 use super::terminal::Text;
 use super::wait::{self, TimeLimit, Wait};
-use crate::observer::source::observation::Observation;
+use crate::inspection::source::observation::Observation;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\

@@ -3,13 +3,13 @@
 use std::io::{self, Write};
 use std::path::Path;
 
+use kraftd_config::{Config, Finding, FindingKind, Override, Severity, jvm};
 use kraftd_core::types::{OneLine, counted};
-use kraftd_shell::config::{self, Config, Finding, FindingKind, Override, Severity, jvm};
-use kraftd_shell::storage::recovery::presence;
+use kraftd_storage::recovery::presence;
 use serde_json::json;
 
 use super::configuration;
-use crate::observer::http::RuleFile;
+use crate::inspection::http::RuleFile;
 
 /// The exit code if there are no errors, and no warnings with `--strict`.
 pub(super) const FINE: u8 = 0;
@@ -31,7 +31,7 @@ pub(super) fn check_config(
 ) -> io::Result<u8> {
     let (mut reviewed, _) = configuration::review(path, &Override::of_arguments(overrides));
     let misplaced = reviewed.config.as_ref().and_then(misplaced_directory);
-    config::add_further(&mut reviewed.findings, Vec::from_iter(misplaced));
+    kraftd_config::add_further(&mut reviewed.findings, Vec::from_iter(misplaced));
     let (mut findings, starts) = match reviewed.finish() {
         Ok(loaded) => ([loaded.warnings, loaded.notes].concat(), true),
         Err(findings) => (findings, false),

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use kraftd_shell::config::{self, Finding, Loaded, Override, Purpose, Reviewed};
+use kraftd_config::{Finding, Loaded, Override, Purpose, Reviewed};
 
 use super::migration;
 use crate::runtime::{self, Logins};
@@ -21,7 +21,7 @@ pub(super) fn load(path: &Path, overrides: &[Override]) -> Result<(Loaded, Login
 
 /// Runs all checks. A refusal does not end them, so that one run reports all findings.
 pub(super) fn review(path: &Path, overrides: &[Override]) -> (Reviewed, Option<Logins>) {
-    let mut reviewed = config::review(Purpose::Start, path, overrides);
+    let mut reviewed = kraftd_config::review(Purpose::Start, path, overrides);
     let Some(config) = &reviewed.config else {
         return (reviewed, None);
     };
@@ -34,12 +34,12 @@ pub(super) fn review(path: &Path, overrides: &[Override]) -> (Reviewed, Option<L
     }
 
     #[cfg(feature = "gssapi")]
-    restart_with_keytab(kraftd_shell::auth::gssapi::environment(config));
+    restart_with_keytab(kraftd_security::auth::gssapi::environment(config));
     let (logins, further) = match runtime::secure(config) {
         Ok((logins, warnings)) => (Some(logins), warnings),
         Err(findings) => (None, findings),
     };
-    config::add_further(&mut reviewed.findings, further);
+    kraftd_config::add_further(&mut reviewed.findings, further);
     (reviewed, logins)
 }
 

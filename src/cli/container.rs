@@ -7,9 +7,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Parser;
+use kraftd_config::{Config, DIRECTORY_KEYS, Override, PropertyOrigin};
 use kraftd_core::types::quote;
-use kraftd_shell::config::{self, Config, DIRECTORY_KEYS, Override, PropertyOrigin};
-use kraftd_shell::storage::recovery::presence;
+use kraftd_storage::recovery::presence;
 
 use super::start::Platform;
 use super::storage_tool::{FormatArgs, format_silently};
@@ -67,7 +67,7 @@ fn read_variables(overrides: &[String]) -> anyhow::Result<Platform> {
     let mut platform = Platform::default();
     for (key, Variable { name, value }) in variables {
         let name = quote(&name);
-        let value = config::unescape(&value).map_err(|error| {
+        let value = kraftd_config::unescape(&value).map_err(|error| {
             anyhow!("{name}: {error}; write a backslash twice in this variable's value")
         })?;
         if key.starts_with("cfg.") {

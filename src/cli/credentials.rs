@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use kraftd_common::FailureKind;
-use kraftd_shell::config::client::{ConfigSource, NamedBy};
+use kraftd_config::client::{ConfigSource, NamedBy};
 
 use super::profile;
 

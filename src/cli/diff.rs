@@ -5,15 +5,15 @@ use std::process::ExitCode;
 
 use clap::Args;
 use kraftd_common::Failure;
-use kraftd_shell::storage::reader::Target;
+use kraftd_storage::reader::Target;
 
 use super::addresses::FetchArgs;
 use super::past::{self, At, Past};
 use super::remote::{Remote, files};
 use super::{path, report};
-use crate::observer::source::origin::Origin;
-use crate::observer::source::past::Start;
-use crate::observer::tree::iso_time;
+use crate::inspection::source::origin::Origin;
+use crate::inspection::source::past::Start;
+use crate::inspection::tree::iso_time;
 
 /// Arguments of `diff`.
 #[derive(Debug, Args)]

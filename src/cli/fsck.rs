@@ -10,14 +10,12 @@ use kraftd_core::types::report::Volume;
 use kraftd_core::types::{OneLine, counted};
 use kraftd_diagnosis::Check;
 use kraftd_diagnosis::checks::full_volume;
-use kraftd_shell::storage::strays;
-use kraftd_shell::storage::verify::metadata::Metadata;
-use kraftd_shell::storage::verify::{
-    self, CheckedCheckpoint, Finding, FindingKind, Report, Severity,
-};
+use kraftd_storage::strays;
+use kraftd_storage::verify::metadata::Metadata;
+use kraftd_storage::verify::{self, CheckedCheckpoint, Finding, FindingKind, Report, Severity};
 use serde_json::{Value, json};
 
-use crate::observer::source::origin::Origin;
+use crate::inspection::source::origin::Origin;
 
 /// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;

@@ -7,16 +7,16 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use clap::Args;
 use kraftd_common::FailureKind;
+use kraftd_config::Scope;
+use kraftd_config::client::ConfigPlace;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::OneLine;
-use kraftd_shell::client::peer::{Outgoing, Port, Service};
-use kraftd_shell::config::client::ConfigPlace;
-use kraftd_shell::config::{self, Scope};
-use kraftd_shell::net::http::HttpError;
-use kraftd_shell::net::{Tls, TlsFailure};
+use kraftd_network::client::peer::{Outgoing, Port, Service};
+use kraftd_security::transport::http::HttpError;
+use kraftd_security::transport::{Tls, TlsFailure};
 
 use super::{container, credentials, network, observe, path, report};
-use crate::observer::http::Probe;
+use crate::inspection::http::Probe;
 use crate::runtime::clock::Clock;
 
 /// After a failed health check, the time limit for finding out which protocol the port speaks. That
@@ -60,7 +60,7 @@ pub(super) fn run(args: &HealthArgs) -> anyhow::Result<ExitCode> {
 
 fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> {
     let (settings, _) =
-        config::read_texts(args.command_config.as_deref(), &[]).map_err(|findings| {
+        kraftd_config::read_texts(args.command_config.as_deref(), &[]).map_err(|findings| {
             let lines = Vec::from_iter(findings.iter().map(ToString::to_string));
             anyhow!(lines.join("\n"))
         })?;

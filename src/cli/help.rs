@@ -215,8 +215,8 @@ mod tests {
     use crate::cli::dump::{self, DumpArgs};
     use crate::cli::fsck::fsck;
     use crate::cli::past::{self, At};
-    use crate::observer::history::diff::Changes;
-    use crate::observer::tree::{Node, View};
+    use crate::inspection::history::diff::Changes;
+    use crate::inspection::tree::{Node, View};
 
     const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped";
     const FULL: &str = "fixtures/4.4.0/full/dynamic-stopped";
@@ -281,7 +281,7 @@ mod tests {
     #[test]
     fn json_keys_of_state_and_diff_documented() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(FULL);
-        let load = |at| crate::observer::source::past::load(&dir, at, &mut |_, _| ()).unwrap();
+        let load = |at| crate::inspection::source::past::load(&dir, at, &mut |_, _| ()).unwrap();
         let (before, after) = (load(past::parse_at("0").unwrap()), load(At::NEWEST));
         let view = View {
             image: &after.image,

@@ -14,22 +14,22 @@ use kraftd_core::types::{HostPort, Principal, SecurityProtocol, Timestamp, quote
 use kraftd_diagnosis::access::parse_principal;
 use kraftd_diagnosis::facts::source::describe_log_end;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
-use kraftd_shell::net::wall_clock;
+use kraftd_security::transport::wall_clock;
 
 use super::addresses::SourceArgs;
 use super::past::{self, At, Past};
 use super::progress::Progress;
 use super::remote::Remote;
 use super::{network, report};
-use crate::observer::clients::brokers::{self, Brokers};
-use crate::observer::history::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
-use crate::observer::history::feed::Event;
-use crate::observer::history::filter::{Filter, KINDS};
-use crate::observer::history::principal::PrincipalSearch;
-use crate::observer::history::undo;
-use crate::observer::source::broker_defaults::topic_defaults;
-use crate::observer::source::events::{self, History, Span};
-use crate::observer::source::origin::Origin;
+use crate::inspection::clients::brokers::{self, Brokers};
+use crate::inspection::history::causes::{Causes, Line, NO_REQUESTER, Sentence, requester};
+use crate::inspection::history::feed::Event;
+use crate::inspection::history::filter::{Filter, KINDS};
+use crate::inspection::history::principal::PrincipalSearch;
+use crate::inspection::history::undo;
+use crate::inspection::source::broker_defaults::topic_defaults;
+use crate::inspection::source::events::{self, History, Span};
+use crate::inspection::source::origin::Origin;
 use crate::runtime::Client;
 
 /// The keys of `--json`, for `kraftd help json`.

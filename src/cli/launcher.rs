@@ -10,9 +10,9 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Parser;
+use kraftd_config::jvm::{self, Options};
+use kraftd_config::{exporter, jaas, log4j};
 use kraftd_core::types::quote;
-use kraftd_shell::config::jvm::{self, Options};
-use kraftd_shell::config::{self, exporter, jaas, log4j};
 
 use super::report;
 use super::start::{self, Platform};
@@ -105,7 +105,7 @@ fn check_role(words: &[String]) -> anyhow::Result<()> {
     }
 
     // The caller names the file, and leaves the fix to Java.
-    let roles = config::read_roles(file, &Vec::from_iter(overrides))
+    let roles = kraftd_config::read_roles(file, &Vec::from_iter(overrides))
         .map_err(|finding| anyhow!(finding.rule))?;
     if roles != ["controller"] {
         let roles = quote(&roles.join(","));

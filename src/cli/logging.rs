@@ -7,10 +7,10 @@ use std::fmt::{self, Write as _};
 use anyhow::{Context as _, anyhow, bail};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use kraftd_config::log4j::{Logging, Outputs};
 use kraftd_core::controller::security::authorize::AUTHORIZER_LOGGER;
 use kraftd_core::keys::loggers::{Level, Loggers};
 use kraftd_core::types::OneLine;
-use kraftd_shell::config::log4j::{Logging, Outputs};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Metadata, Subscriber};
@@ -26,9 +26,23 @@ use super::usage::LogArgs;
 use crate::runtime::LogLevels;
 use crate::runtime::stderr::{self, LogLine};
 
-/// The prefixes of module paths that logger names omit: users know the modules as `kraftd::raft` or
-/// `kraftd::http`.
-const OMITTED_PREFIXES: [&str; 3] = ["kraftd_core::", "kraftd_shell::", "kraftd::observer::"];
+/// The start of a module's path, and what stands for it in the name of its logger. Operators have
+/// these names in `RUST_LOG` and in their log pipelines, so a name stays when its module moves. The
+/// first row that matches applies.
+const LOGGER_PREFIXES: [(&str, &str); 9] = [
+    (
+        "kraftd_core::controller::protections",
+        "kraftd::controller::safeguards",
+    ),
+    ("kraftd_core", "kraftd"),
+    ("kraftd_storage", "kraftd::storage"),
+    ("kraftd_security::transport", "kraftd::net"),
+    ("kraftd_network::client", "kraftd::server"),
+    ("kraftd_network", "kraftd"),
+    ("kraftd::inspection", "kraftd"),
+    ("kraftd::runtime::poller", "kraftd::runtime::meter"),
+    ("kraftd::runtime::process", "kraftd::runtime::shell"),
+];
 
 /// Starts logging for the rest of the process: to stderr, and to the files of `log4j`. The
 /// result changes the levels later.
@@ -200,16 +214,12 @@ const fn to_filter(level: Level) -> LevelFilter {
 
 /// The name of a module in `RUST_LOG`, in loggers and in log lines.
 fn public_target(module_path: &str) -> Cow<'_, str> {
-    // The loggers of outgoing connections are below `kraftd.server`.
-    if let Some(below) = module_path.strip_prefix("kraftd_shell::client::") {
-        return format!("kraftd::server::{below}").into();
+    for (module, logger) in LOGGER_PREFIXES {
+        if let Some(below) = module_path.strip_prefix(module) {
+            return format!("{logger}{below}").into();
+        }
     }
-
-    let mut prefixes = OMITTED_PREFIXES.iter();
-    match prefixes.find_map(|prefix| module_path.strip_prefix(prefix)) {
-        Some(below) => format!("kraftd::{below}").into(),
-        None => module_path.into(),
-    }
+    module_path.into()
 }
 
 /// The filter for the levels of `loggers`. `tracing` asks it once for each place that logs, and
@@ -427,9 +437,9 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             tracing::debug!(target: "kraftd_core::raft::log", "shown");
             tracing::debug!(target: "kraftd_core::raft::leader", "hidden");
-            tracing::info!(target: "kraftd_shell::client::peer", "shown");
-            tracing::info!(target: "kraftd_shell::storage", "hidden");
-            tracing::info!(target: "kraftd::observer::http", "shown");
+            tracing::info!(target: "kraftd_network::client::peer", "shown");
+            tracing::info!(target: "kraftd_storage", "hidden");
+            tracing::info!(target: "kraftd::inspection::http", "shown");
             tracing::warn!(target: "kraftd::runtime::observer", "shown");
         });
         let text = String::from_utf8(written.0.lock().unwrap().clone()).unwrap();

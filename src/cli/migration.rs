@@ -3,12 +3,12 @@
 //! kraftd copies nothing from ZooKeeper. It would lead a cluster without topics, and a broker that
 //! restarts in KRaft mode would then drop all of its partitions.
 
+use kraftd_config::{Config, Finding, FindingKind, Severity};
 use kraftd_core::controller::partitions::stop::is_true;
 use kraftd_core::image::ZkMigration;
 use kraftd_core::types::Offset;
-use kraftd_shell::config::{Config, Finding, FindingKind, Severity};
 
-use crate::observer::source::origin::Origin;
+use crate::inspection::source::origin::Origin;
 
 const KEY: &str = "zookeeper.metadata.migration.enable";
 

@@ -64,8 +64,8 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use kraftd_shell::config::jvm;
-use kraftd_shell::config::providers::kubernetes;
+use kraftd_config::jvm;
+use kraftd_config::providers::kubernetes;
 use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
 use self::check_config::check_config;
@@ -213,7 +213,7 @@ fn command() -> clap::Command {
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
     let huge_pages = huge_pages::disable();
-    kubernetes::use_client(kraftd_shell::net::kubernetes::get);
+    kubernetes::use_client(kraftd_security::transport::kubernetes::get);
     report::exit(run(huge_pages))
 }
 
@@ -224,7 +224,7 @@ fn run(huge_pages: InheritedHugePages) -> anyhow::Result<ExitCode> {
     }
 
     // A command holds each segment of a log directory open, and a connection to each broker.
-    kraftd_shell::server::OpenFiles::raise();
+    kraftd_network::server::OpenFiles::raise();
 
     let arguments = Vec::from_iter(env::args_os());
     json_error::prepare(&arguments);

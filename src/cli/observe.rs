@@ -5,15 +5,15 @@ use std::process::ExitCode;
 
 use clap::Args;
 use kraftd_common::{Failure, FailureKind};
-use kraftd_shell::client::brokers::BROKER_TIMEOUT;
+use kraftd_network::client::brokers::BROKER_TIMEOUT;
 
 use super::addresses::FetchArgs;
 use super::ignore::IgnoreArgs;
 use super::remote::{self, Remote};
 use super::usage::{LogArgs, key_and_value};
 use super::{logging, path};
-use crate::observer::source::past::At;
-use crate::observer::source::point::parse_after;
+use crate::inspection::source::past::At;
+use crate::inspection::source::point::parse_after;
 use crate::runtime::observer::{Entrance, Follow, Observer};
 use crate::runtime::{self, ClientOptions};
 

@@ -6,10 +6,10 @@ use kraftd_common::Failure;
 
 use super::progress::phase;
 use super::report;
-use crate::observer::history::diff::Changes;
-use crate::observer::source::origin::Origin;
-pub(super) use crate::observer::source::past::{At, Past};
-pub(super) use crate::observer::source::point::{parse_at, parse_from, parse_since, parse_until};
+use crate::inspection::history::diff::Changes;
+use crate::inspection::source::origin::Origin;
+pub(super) use crate::inspection::source::past::{At, Past};
+pub(super) use crate::inspection::source::point::{parse_at, parse_from, parse_since, parse_until};
 
 /// The exit code of a command that has written the readable part of its source.
 const PARTIAL_COPY: u8 = 2;

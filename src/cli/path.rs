@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use kraftd_core::types::report::Volume;
-use kraftd_shell::storage::listing::Location;
+use kraftd_storage::listing::Location;
 
 #[derive(Debug, thiserror::Error)]
 #[error("this argument cannot be stdin or stdout (-): name a file or directory")]

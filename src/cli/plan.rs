@@ -19,7 +19,7 @@ use super::collect::{Collector, Wanted};
 use super::remote::Remote;
 use super::terminal::Text;
 use super::{network, new_file, path, report, timeout};
-use crate::observer::source::observation::{Doubt, Observation};
+use crate::inspection::source::observation::{Doubt, Observation};
 use crate::runtime::Client;
 
 /// The number of partitions in a file of `--batches`. One request may cause at most 10,000 records.

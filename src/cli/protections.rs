@@ -8,11 +8,11 @@ use std::process::ExitCode;
 use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use kraftd_common::FailureKind;
+use kraftd_config::Finding;
 use kraftd_core::types::protection::{Force, Protection};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::protections::ProtectionTable;
-use kraftd_shell::config::Finding;
-use kraftd_shell::storage::listing::PARTITION_DIR;
+use kraftd_storage::listing::PARTITION_DIR;
 
 use super::addresses::FetchArgs;
 use super::remote::{self, Remote};

@@ -10,7 +10,7 @@ use super::check_config::{self, FINE};
 use super::progress::phase;
 use super::remote::Remote;
 use super::{path, report};
-use crate::observer::source::rehearsal;
+use crate::inspection::source::rehearsal;
 use crate::runtime;
 
 /// The keys of `--json`, for `kraftd help json`.

@@ -8,20 +8,20 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use kraftd_common::{Failure, FailureKind};
+use kraftd_config::client::{BootstrapAddresses, ConfigPlace, PeerKind};
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::voter::{Answer, ControllerTarget};
 use kraftd_diagnosis::remedies::{ClientConfigFile, Connection};
-use kraftd_shell::config::client::{BootstrapAddresses, ConfigPlace, PeerKind};
-pub(super) use kraftd_shell::storage::backup::archive::temporary_dir;
+pub(super) use kraftd_storage::backup::archive::temporary_dir;
 
 use super::addresses::{FetchArgs, RemoteArgs};
 use super::past::{self, Past};
 use super::progress::phase;
 use super::{credentials, network, report, variables};
-use crate::observer::clients::brokers::{self, Brokers};
-use crate::observer::clients::quorum::survey;
-use crate::observer::source::origin::Origin;
+use crate::inspection::clients::brokers::{self, Brokers};
+use crate::inspection::clients::quorum::survey;
+use crate::inspection::source::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, ClientWarning, exit_on_stop};
 
@@ -264,7 +264,7 @@ impl Remote {
         #[cfg(feature = "gssapi")]
         {
             let scopes = std::slice::from_ref(&config.security);
-            let variables = kraftd_shell::auth::gssapi::environment_of(scopes);
+            let variables = kraftd_security::auth::gssapi::environment_of(scopes);
             super::configuration::restart_with_keytab(variables);
         }
         Ok(Client::load(config)?)

@@ -15,14 +15,14 @@ use anstream::adapter::strip_str;
 use clap::error::ContextValue;
 use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
-use kraftd_shell::storage::backup::archive;
+use kraftd_storage::backup::archive;
 
 use super::fit::{self, TextLines};
 use super::streams::{STDERR, STDOUT};
 use super::terminal::Text;
 use super::timeout::{self, TimedOut};
 use super::{credentials, json_error};
-use crate::observer::tree::text::one_line;
+use crate::inspection::tree::text::one_line;
 use crate::runtime::stderr;
 
 const TITLE: &str = "kraftd:";

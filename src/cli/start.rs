@@ -4,11 +4,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
+use kraftd_config::log4j::Logging;
+use kraftd_config::{Finding, Override, PropertyOrigin};
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::conflict::Choice;
-use kraftd_shell::config::log4j::Logging;
-use kraftd_shell::config::{Finding, Override, PropertyOrigin};
 
 use super::usage::StartArgs;
 use super::{configuration, logging, report};

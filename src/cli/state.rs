@@ -12,7 +12,7 @@ use super::addresses::FetchArgs;
 use super::past::{self, At};
 use super::remote::Remote;
 use super::{path, report};
-use crate::observer::tree::{Unknown, View, json, text};
+use crate::inspection::tree::{Unknown, View, json, text};
 
 /// Arguments of `state`.
 #[derive(Debug, Args)]

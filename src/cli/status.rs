@@ -11,7 +11,7 @@ use super::collect::{Collector, Extent, Wanted};
 use super::ignore::IgnoreArgs;
 use super::wait::{self, Outcome, TimeLimit};
 use super::{report, status_text};
-use crate::observer::source::client_changes::RecentChanges;
+use crate::inspection::source::client_changes::RecentChanges;
 
 /// The keys of `--json`, for `kraftd help json`.
 pub(super) const JSON: &str = "\

@@ -12,7 +12,7 @@ use kraftd_diagnosis::stop::fault_tolerance_sentence;
 use kraftd_diagnosis::{Check, Effect, Entry, Finding, Scope, Severity, Subject, Verdict};
 
 use super::terminal::Text;
-use crate::observer::source::client_changes::RecentChanges;
+use crate::inspection::source::client_changes::RecentChanges;
 
 /// The line that `--all` adds for a healthy cluster: whether the leaders are balanced, whether the
 /// `metadata.version` is up to date, and which failures the cluster tolerates.

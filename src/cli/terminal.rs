@@ -11,7 +11,7 @@ use textwrap::core::display_width;
 
 use super::fit::{self, COLUMN_MIN};
 use super::streams::{STDERR, STDOUT, Stream};
-use crate::observer::tree::text::one_line;
+use crate::inspection::tree::text::one_line;
 
 /// The maximum width of prose. Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;

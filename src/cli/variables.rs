@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Command;
-use kraftd_shell::config::PropertyOrigin;
-use kraftd_shell::config::client::{BootstrapAddresses, ConfigSource, NamedBy, PeerKind};
+use kraftd_config::PropertyOrigin;
+use kraftd_config::client::{BootstrapAddresses, ConfigSource, NamedBy, PeerKind};
 
 use super::credentials::ConfigSources;
 use super::profile::{Profile, Profiles, Side};

@@ -5,16 +5,16 @@ use std::path::Path;
 use anyhow::bail;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::Offset;
-use kraftd_shell::storage::backup::rebuild::{Quorum, RecordSink};
-use kraftd_shell::storage::verify::metadata::Metadata;
-use kraftd_shell::storage::verify::{Severity, verify};
+use kraftd_storage::backup::rebuild::{Quorum, RecordSink};
+use kraftd_storage::verify::metadata::Metadata;
+use kraftd_storage::verify::{Severity, verify};
 use serde_json::Value;
 
 use super::progress::phase;
-use crate::observer::source::origin::Origin;
-use crate::observer::source::past::Past;
-use crate::observer::tree::iso_time;
-use crate::observer::tree::leaf::provenance_json;
+use crate::inspection::source::origin::Origin;
+use crate::inspection::source::past::Past;
+use crate::inspection::tree::iso_time;
+use crate::inspection::tree::leaf::provenance_json;
 
 /// Reads the voters and the `kraft.version` from the files of `origin`, as they were at the last
 /// offset of `past`. Fails if `past` has no records or no `metadata.version`, because no cluster

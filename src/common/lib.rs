@@ -1,6 +1,6 @@
-//! The types that the shell, the diagnosis and the commands share, and that the core never uses.
+//! The types that the crates above the core share, and that the core never uses.
 //!
-//! Most of them are what the shell reads from a broker and the diagnosis judges. They are plain
+//! Most of them are what `kraftd-network` reads from a broker and the diagnosis judges. They are plain
 //! data, without IO.
 
 pub mod certificate;

@@ -11,19 +11,19 @@ use super::names::AUTHORIZER;
 use super::review::Review;
 use super::values::Values;
 
-pub(super) const SUPER_USERS: &str = "super.users";
+pub(crate) const SUPER_USERS: &str = "super.users";
 const ANONYMOUS: &str = "User:ANONYMOUS";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 /// Kafka's own authorizer, which kraftd has built in.
-pub(super) const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(crate) const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// The authorizer of clusters with ZooKeeper.
 const ZOOKEEPER_AUTHORIZER: &str = "kafka.security.authorizer.AclAuthorizer";
 
 impl Review<'_> {
     /// Rejects classes that kraftd does not know: to ignore one would open the cluster.
-    pub(super) fn authorizer(&mut self) {
+    pub(crate) fn authorizer(&mut self) {
         let use_standard = format!("use {STANDARD}");
         match self.values.text(AUTHORIZER).unwrap_or_default() {
             STANDARD => self.check_standard_authorizer(),
@@ -130,7 +130,7 @@ impl Review<'_> {
 }
 
 /// The authorizer of a valid configuration.
-pub(super) fn of(values: &Values) -> Option<Authorizer> {
+pub(crate) fn of(values: &Values) -> Option<Authorizer> {
     (values.text(AUTHORIZER) == Some(STANDARD)).then(|| Authorizer {
         super_users: super_users(values),
         allow_everyone_if_no_acl_found: allows_everyone(values),

@@ -37,7 +37,7 @@ const IGNORED_KEYS: [&str; 9] = [
 
 /// If the metadata log directory is that of a drill, turns `pairs` into the config of its only
 /// voter, and returns the note that says so. The variables of config providers must be resolved.
-pub(super) fn isolate(pairs: &mut Pairs, origins: &PropertyOrigins) -> Option<Finding> {
+pub(crate) fn isolate(pairs: &mut Pairs, origins: &PropertyOrigins) -> Option<Finding> {
     let (dir_key, dir) = metadata_log_dir(pairs)?;
     let node_id = drill_voter(Path::new(&dir))?;
 

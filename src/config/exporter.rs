@@ -40,7 +40,7 @@ pub fn is_exporter(argument: &str) -> bool {
 
 /// The plugin's address that kraftd's HTTP listener takes over. Each other one gets a finding.
 /// Agents count only if kraftd runs under the name `java`: `KAFKA_OPTS` may be meant for a broker.
-pub(super) fn find(
+pub(crate) fn find(
     values: &Values,
     jvm: &Options,
     is_java: bool,

@@ -10,7 +10,7 @@ use super::names::{AUTHORIZER, EARLY_START, LISTENERS};
 use super::review::Review;
 
 impl Review<'_> {
-    pub(super) fn early_start(&mut self) {
+    pub(crate) fn early_start(&mut self) {
         let Some(early) = self.values.list(EARLY_START) else {
             return;
         };
@@ -72,7 +72,7 @@ impl Review<'_> {
 
     /// Reports controller listeners that other machines can reach without encryption or without an
     /// authorizer.
-    pub(super) fn exposure(&mut self) {
+    pub(crate) fn exposure(&mut self) {
         if !self.has_role(Role::Controller) {
             return;
         }
@@ -127,7 +127,7 @@ impl Review<'_> {
 #[cfg(test)]
 mod tests {
     use super::super::tests::{load_lines, texts};
-    use crate::config::Loaded;
+    use crate::Loaded;
 
     const AUTHORIZER: &str =
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";

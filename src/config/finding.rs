@@ -56,16 +56,16 @@ pub enum FindingKind {
 }
 
 /// What a message shows in the place of a secret.
-pub(super) const HIDDEN: &str = "[hidden]";
+pub(crate) const HIDDEN: &str = "[hidden]";
 
 /// The rule of a warning about an unknown config.
-pub(super) const UNREAD: &str = "unknown config, which kraftd ignores";
+pub(crate) const UNREAD: &str = "unknown config, which kraftd ignores";
 
 /// The fix for a config that has no effect on a controller. Operators and charts give brokers and
 /// controllers the same configs, so a broker may need it.
-pub(super) const SHARED: &str = "keep it only if brokers share these configs";
+pub(crate) const SHARED: &str = "keep it only if brokers share these configs";
 /// The fix for an unknown config, which may be misspelt or meant for a plugin.
-pub(super) const RENAME: &str = "correct the name, or keep it only if a plugin reads it";
+pub(crate) const RENAME: &str = "correct the name, or keep it only if a plugin reads it";
 
 /// An error or a warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -201,7 +201,7 @@ impl fmt::Display for InvalidConfig {
 impl std::error::Error for InvalidConfig {}
 
 /// Lists the first `shown_max` of `names` for a message, and counts the others.
-pub(super) fn first_names(names: &[String], shown_max: usize) -> String {
+pub(crate) fn first_names(names: &[String], shown_max: usize) -> String {
     let (shown, others) = names.split_at(shown_max.min(names.len()));
     match others.len() {
         0 => shown.join(", "),
@@ -245,7 +245,7 @@ impl fmt::Display for Finding {
 impl std::error::Error for Finding {}
 
 /// What kraftd does with a config.
-pub(super) enum Usage {
+pub(crate) enum Usage {
     /// kraftd obeys the config, or its value is the default.
     Fine,
     /// The config is valid, and only brokers, plugins or a JVM need it.

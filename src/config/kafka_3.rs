@@ -20,7 +20,7 @@ const LENIENT_LISTS: [&str; 9] = [
 ];
 
 /// Removes the empty entries and empty lists that Kafka 3.9 ignores. Returns a note for each.
-pub(super) fn drop_empty_values(pairs: &mut Pairs) -> Vec<Finding> {
+pub(crate) fn drop_empty_values(pairs: &mut Pairs) -> Vec<Finding> {
     let has_log_dirs = pairs.contains_key("log.dirs");
     let mut notes = Vec::new();
 

@@ -8,12 +8,15 @@
 //!
 //! Steps: `source` reads the properties with their origins, `providers` replaces `${...}`,
 //! `values` reads each key by the table in [`keys`], `checks` and the files beside it compare
-//! several keys, `build` fills the [`Config`], `redaction` removes the secrets of broken lines
+//! several keys, `assembly` fills the [`Config`], `redaction` removes the secrets of broken lines
 //! from the findings. [`client`] has the config of a client.
 
+// `println!` panics if stdout is closed or full; only `cli` prints, and handles these errors.
+#![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
+
 pub mod access;
+mod assembly;
 mod authorizer;
-mod build;
 mod checks;
 pub mod client;
 mod drill;
@@ -41,7 +44,7 @@ mod properties;
 mod provided;
 pub mod providers;
 mod redaction;
-pub(crate) mod report;
+pub mod report;
 mod review;
 mod scope;
 mod secret_names;
@@ -62,7 +65,7 @@ pub use finding::{
     Finding, FindingKind, InvalidConfig, Severity, add_further, hide_url_credentials,
 };
 pub use kraftd_core::keys;
-pub(crate) use limits::{blocks_all, overrides as per_ip_overrides};
+pub use limits::{blocks_all, overrides as per_ip_overrides};
 pub use lines::{FileError, Line, read_lines, without_keys};
 pub use listeners::ListError;
 pub use model::{
@@ -281,7 +284,7 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
         redaction: redaction.clone(),
         jaas_file: jaas::File::read(jvm::options()),
         exporter,
-        ..build::config(&values, facts)
+        ..assembly::config(&values, facts)
     };
     Reviewed {
         config: Some(config),

@@ -19,7 +19,7 @@ const METADATA_DIR: &str = "metadata.log.dir";
 const TEMPORARY_ROOTS: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
 
 impl Review<'_> {
-    pub(super) fn limits(&mut self) {
+    pub(crate) fn limits(&mut self) {
         if self.has_role(Role::Controller) {
             self.useful_numbers();
         }
@@ -32,7 +32,7 @@ impl Review<'_> {
     }
 
     /// Reports numbers that are valid, but with which a controller hardly works.
-    pub(super) fn useful_numbers(&mut self) {
+    pub(crate) fn useful_numbers(&mut self) {
         for key in keys::all() {
             let value = self.values.get(key.name);
             let problem = value.and_then(|value| too_small(key, value));
@@ -206,7 +206,7 @@ impl Review<'_> {
 
 /// Severity, rule and fix for a number below a minimum of its key. The fix names the highest
 /// minimum, so that following it leads to no further finding.
-pub(super) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static str, String)> {
+pub(crate) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static str, String)> {
     let Value::Number(number) = value else {
         return None;
     };
@@ -224,7 +224,7 @@ pub(super) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static 
 }
 
 /// Reads the connection limits of single hosts.
-pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, ListError> {
+pub fn overrides(text: &str) -> Result<Vec<(String, u32)>, ListError> {
     let entries = csv_map(text)?.into_iter();
     let limit = |(host, count): (String, String)| {
         if !is_host(&host) {
@@ -240,7 +240,7 @@ pub(crate) fn overrides(text: &str) -> Result<Vec<(String, u32)>, ListError> {
 }
 
 /// Whether no address can connect: at most `max` connections of each, except for `overrides`.
-pub(crate) fn blocks_all(max: u32, overrides: &[(String, u32)]) -> bool {
+pub fn blocks_all(max: u32, overrides: &[(String, u32)]) -> bool {
     max == 0 && overrides.iter().all(|(_, own)| *own == 0)
 }
 

@@ -25,7 +25,7 @@ pub struct Line {
 
 impl Line {
     /// A property that is not from a file.
-    pub(super) fn unnumbered(key: String, value: String) -> Self {
+    pub(crate) fn unnumbered(key: String, value: String) -> Self {
         Self {
             number: 0,
             has_public_name: secret_names::is_public(&key, &value, None),
@@ -36,7 +36,7 @@ impl Line {
     }
 
     /// The key for a message, or the number of the line in its place.
-    pub(super) fn shown_name(&self) -> String {
+    pub(crate) fn shown_name(&self) -> String {
         if self.has_public_name {
             quote(&self.key)
         } else if self.number == 0 {
@@ -48,7 +48,7 @@ impl Line {
 }
 
 /// Parses a `server.properties` or a client config, with duplicates. Kafka reads both as Latin-1.
-pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Line>, Malformed> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<Line>, Malformed> {
     let mut lines = Vec::<Line>::new();
     for property in properties::parse_lines(&decode_latin1(bytes))? {
         let previous = lines.last().map(|line| (&*line.key, &*line.value));
@@ -87,7 +87,7 @@ impl FileError {
     }
 }
 
-pub(super) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), FileError> {
+pub(crate) fn bytes_and_lines(path: &Path) -> Result<(Vec<u8>, Vec<Line>), FileError> {
     let bytes = properties::read_content(path).map_err(|cause| FileError::Unreadable {
         path: path.to_path_buf(),
         cause,
@@ -115,7 +115,7 @@ pub fn read_lines(path: &Path) -> Result<Vec<Line>, FileError> {
 }
 
 /// The lines of a file with their numbers from 1. Each includes its `\n`, `\r\n` or `\r`.
-pub(super) fn numbered_lines(bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+pub(crate) fn numbered_lines(bytes: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     let is_end = |byte: u8, next: u8| byte == b'\n' || (byte == b'\r' && next != b'\n');
     (1..).zip(bytes.chunk_by(move |byte, next| !is_end(*byte, *next)))
 }

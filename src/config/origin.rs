@@ -63,7 +63,7 @@ impl Override {
     }
 
     /// Parses `KEY=VALUE` arguments. As in Java, a missing value is an empty one.
-    pub(super) fn parse(arguments: &[String], origin: Option<&PropertyOrigin>) -> Vec<Self> {
+    pub(crate) fn parse(arguments: &[String], origin: Option<&PropertyOrigin>) -> Vec<Self> {
         let arguments = arguments.iter().filter(|argument| !argument.is_empty());
         let pairs = arguments.map(|text| text.split_once('=').unwrap_or((text, "")));
         Vec::from_iter(pairs.map(|(key, value)| Self {
@@ -80,14 +80,14 @@ pub struct PropertyOrigins(BTreeMap<String, PropertyOrigin>);
 
 impl PropertyOrigins {
     /// Records the origin of a property. A later origin replaces an earlier one, as its value does.
-    pub(super) fn set(&mut self, key: &str, origin: Option<PropertyOrigin>) {
+    pub(crate) fn set(&mut self, key: &str, origin: Option<PropertyOrigin>) {
         match origin {
             Some(origin) => self.0.insert(quote(key), origin),
             None => self.0.remove(&quote(key)),
         };
     }
 
-    pub(super) fn get(&self, shown_key: &str) -> Option<&PropertyOrigin> {
+    pub(crate) fn get(&self, shown_key: &str) -> Option<&PropertyOrigin> {
         self.0.get(shown_key)
     }
 }

@@ -10,16 +10,16 @@ use kraftd_core::keys;
 use super::review::Review;
 
 /// Configs for one duration in several units. In each list, the first that is set wins.
-pub(super) const RETENTION: [&str; 3] = [
+pub(crate) const RETENTION: [&str; 3] = [
     "log.retention.ms",
     "log.retention.minutes",
     "log.retention.hours",
 ];
-pub(super) const ROLL: [&str; 2] = ["log.roll.ms", "log.roll.hours"];
-pub(super) const ROLL_JITTER: [&str; 2] = ["log.roll.jitter.ms", "log.roll.jitter.hours"];
+pub(crate) const ROLL: [&str; 2] = ["log.roll.ms", "log.roll.hours"];
+pub(crate) const ROLL_JITTER: [&str; 2] = ["log.roll.jitter.ms", "log.roll.jitter.hours"];
 
 impl Review<'_> {
-    pub(super) fn overridden(&mut self) {
+    pub(crate) fn overridden(&mut self) {
         self.overridden_log_dir();
         for synonyms in [&RETENTION[..], &ROLL, &ROLL_JITTER] {
             self.overridden_durations(synonyms);

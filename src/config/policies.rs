@@ -24,7 +24,7 @@ const SHOWN_MAX: usize = 10;
 
 impl Review<'_> {
     /// Reads the rules for new topics. Invalid rules become findings.
-    pub(super) fn read_create_topic_rules(&mut self) -> CreateTopicRules {
+    pub(crate) fn read_create_topic_rules(&mut self) -> CreateTopicRules {
         let number = |key: &str| u32::try_from(self.values.number_of(key)?).ok();
         let rules = CreateTopicRules {
             partitions_max: number(PARTITIONS_MAX),
@@ -46,7 +46,7 @@ impl Review<'_> {
     }
 
     /// Reads the rules for config changes. Invalid rules become findings.
-    pub(super) fn read_alter_config_rules(&mut self) -> AlterConfigRules {
+    pub(crate) fn read_alter_config_rules(&mut self) -> AlterConfigRules {
         let values = self.values;
         let set = |key: &str| Some(values.list(key)?.iter().cloned().collect::<BTreeSet<_>>());
         let resources = values.list(RESOURCES).unwrap_or_default().iter();

@@ -38,7 +38,7 @@ fn missing_security(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'stati
 
 impl Review<'_> {
     /// Checks the configs of TLS and SASL that have no prefix.
-    pub(super) fn plain_keys(&mut self) {
+    pub(crate) fn plain_keys(&mut self) {
         let listeners = self.facts.listeners.iter().chain(&self.facts.http);
         let protocols: Vec<_> = listeners.map(|listener| listener.protocol).collect();
 
@@ -106,7 +106,7 @@ impl Review<'_> {
     }
 
     /// Checks the configs with the prefix of a listener.
-    pub(super) fn prefixed_keys(&mut self) {
+    pub(crate) fn prefixed_keys(&mut self) {
         for (name, text) in self.values.texts() {
             let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {
                 continue;

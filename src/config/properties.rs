@@ -63,14 +63,14 @@ impl fmt::Display for Malformed {
 ///
 /// The mark does not select the encoding: Kafka reads `server.properties` as Latin-1 in any case,
 /// and a password must have the same value here.
-pub(super) fn read_content(path: &Path) -> Result<Vec<u8>, ReadError> {
+pub(crate) fn read_content(path: &Path) -> Result<Vec<u8>, ReadError> {
     let bytes = read(path)?;
     reject_utf16(&bytes)?;
     Ok(bytes.strip_prefix(UTF8_MARK).unwrap_or(&bytes).to_vec())
 }
 
 /// Fails for a text in UTF-16, also if it has no byte order mark or was appended to another text.
-pub(super) fn reject_utf16(bytes: &[u8]) -> Result<(), ReadError> {
+pub(crate) fn reject_utf16(bytes: &[u8]) -> Result<(), ReadError> {
     let has_mark = Encoding::for_bom(bytes).is_some_and(|(encoding, _)| encoding != UTF_8);
 
     // UTF-16 puts a NUL between any two ASCII characters, and no real text has one there.
@@ -110,13 +110,13 @@ pub fn unescape(text: &str) -> Result<String, InvalidEscape> {
 }
 
 /// A property with its place in the file.
-pub(super) struct Property {
+pub(crate) struct Property {
     /// The number of the property's first line, from 1.
-    pub(super) line: usize,
-    pub(super) key: String,
-    pub(super) value: String,
+    pub(crate) line: usize,
+    pub(crate) key: String,
+    pub(crate) value: String,
     /// The positions in the value at which continued lines begin.
-    pub(super) joins: Vec<usize>,
+    pub(crate) joins: Vec<usize>,
 }
 
 /// Parses the pairs, with duplicates.
@@ -128,7 +128,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(String, String)>, Malformed> {
 
 /// Parses the properties, with duplicates, and records the first line of each and where its
 /// continued lines begin.
-pub(super) fn parse_lines(text: &str) -> Result<Vec<Property>, Malformed> {
+pub(crate) fn parse_lines(text: &str) -> Result<Vec<Property>, Malformed> {
     let mut properties = parse_text(text)?;
 
     // The library does not say where it has joined lines, so each line is parsed again, alone.
@@ -330,7 +330,7 @@ mod tests {
         for mark in ["", "\u{feff}"] {
             let file = file_with(format!("{mark}a=é\u{80}").as_bytes());
             assert_eq!(read_text(file.path()).unwrap(), "a=é\u{80}");
-            let lines = crate::config::read_lines(file.path()).unwrap();
+            let lines = crate::read_lines(file.path()).unwrap();
             assert_eq!([&lines[0].key, &lines[0].value], ["a", "Ã©Â\u{80}"]);
 
             let file = file_with(format!("{mark}# \\ \r\na=b \\ \r\n c").as_bytes());

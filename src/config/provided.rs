@@ -28,7 +28,7 @@ impl fmt::Debug for Provided {
 }
 
 impl Provided {
-    pub(super) fn of(pairs: &Pairs) -> Self {
+    pub(crate) fn of(pairs: &Pairs) -> Self {
         let mut pairs = pairs.clone();
         pairs.retain(|key, entry| key.starts_with(PROVIDERS) || entry.text != entry.written);
         Self(pairs)

@@ -52,7 +52,7 @@ impl fmt::Debug for Redaction {
 }
 
 impl Redaction {
-    pub(super) fn add_line(&mut self, line: &Line) {
+    pub(crate) fn add_line(&mut self, line: &Line) {
         let key = quote(&line.key);
         if !line.has_public_name {
             self.names.insert(key.clone(), line.shown_name());
@@ -67,7 +67,7 @@ impl Redaction {
     }
 
     /// Adds a property that replaces the one of the file.
-    pub(super) fn add_override(&mut self, name: &str, value: &str) {
+    pub(crate) fn add_override(&mut self, name: &str, value: &str) {
         self.forget_value(name);
         if !secret_names::is_public_override(name, value) {
             self.names.insert(quote(name), HIDDEN.to_owned());
@@ -75,7 +75,7 @@ impl Redaction {
     }
 
     /// Forgets the value of `name` in the file, which no longer counts.
-    pub(super) fn forget_value(&mut self, name: &str) {
+    pub(crate) fn forget_value(&mut self, name: &str) {
         self.values.remove(&quote(name));
     }
 
@@ -86,7 +86,7 @@ impl Redaction {
     }
 
     /// The name for a message: the name itself, or the number of its line.
-    pub(super) fn shown_name(&self, name: &str) -> String {
+    pub(crate) fn shown_name(&self, name: &str) -> String {
         let name = quote(name);
         self.names.get(&name).cloned().unwrap_or(name)
     }

@@ -2,32 +2,28 @@
 
 use kraftd_core::types::quote;
 
-use crate::config::keys::{self, Kind};
-use crate::config::{Finding, FindingKind, Scope, Severity};
+use crate::keys::{self, Kind};
+use crate::{Finding, FindingKind, Scope, Severity};
 
 /// The findings so far, and the configs that they concern.
-pub(crate) struct Report<'a> {
-    pub(crate) scope: &'a Scope,
-    pub(crate) found: Vec<Finding>,
+pub struct Report<'a> {
+    pub scope: &'a Scope,
+    pub found: Vec<Finding>,
 }
 
 /// An invalid config, before its full name and value are added.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Problem {
-    pub(crate) severity: Severity,
+pub struct Problem {
+    pub severity: Severity,
     /// The key without the listener's prefix.
-    pub(crate) key: &'static str,
-    pub(crate) rule: String,
-    pub(crate) fix: String,
+    pub key: &'static str,
+    pub rule: String,
+    pub fix: String,
 }
 
 impl Problem {
     /// A problem that Java rejects at startup too.
-    pub(crate) fn error(
-        key: &'static str,
-        rule: impl Into<String>,
-        fix: impl Into<String>,
-    ) -> Self {
+    pub fn error(key: &'static str, rule: impl Into<String>, fix: impl Into<String>) -> Self {
         Self {
             severity: Severity::Error,
             key,
@@ -37,18 +33,14 @@ impl Problem {
     }
 
     /// A problem with which Java starts, but then fails every connection.
-    pub(crate) fn dead(key: &'static str, rule: impl Into<String>, fix: impl Into<String>) -> Self {
+    pub fn dead(key: &'static str, rule: impl Into<String>, fix: impl Into<String>) -> Self {
         Self {
             severity: Severity::Unsupported,
             ..Self::error(key, rule, fix)
         }
     }
 
-    pub(crate) fn warning(
-        key: &'static str,
-        rule: impl Into<String>,
-        fix: impl Into<String>,
-    ) -> Self {
+    pub fn warning(key: &'static str, rule: impl Into<String>, fix: impl Into<String>) -> Self {
         Self {
             severity: Severity::Warning,
             ..Self::error(key, rule, fix)
@@ -57,26 +49,26 @@ impl Problem {
 }
 
 impl<'a> Report<'a> {
-    pub(crate) fn new(scope: &'a Scope) -> Self {
+    pub fn new(scope: &'a Scope) -> Self {
         Self {
             scope,
             found: Vec::new(),
         }
     }
 
-    pub(crate) fn add(&mut self, problem: Problem) {
+    pub fn add(&mut self, problem: Problem) {
         let Problem { key, rule, fix, .. } = &problem;
         let is_secret = keys::find(key).is_some_and(|key| key.kind == Kind::Password);
         self.push(problem.severity, key, is_secret, rule, fix);
     }
 
     /// Adds a finding on a key that is not secret.
-    pub(crate) fn add_shown(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
+    pub fn add_shown(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
         self.push(severity, key, false, rule, fix);
     }
 
     /// Adds a finding on a key whose value may contain a secret: a password, a JAAS entry, a URL.
-    pub(crate) fn add_hidden(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
+    pub fn add_hidden(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
         self.push(severity, key, true, rule, fix);
     }
 
@@ -101,7 +93,7 @@ impl<'a> Report<'a> {
 
     /// The value with the warnings, or all findings if there is no value or one of them is an
     /// error.
-    pub(crate) fn finish<T>(self, value: Option<T>) -> Result<(T, Vec<Finding>), Vec<Finding>> {
+    pub fn finish<T>(self, value: Option<T>) -> Result<(T, Vec<Finding>), Vec<Finding>> {
         match value {
             Some(value) if !self.found.iter().any(Finding::refuses) => Ok((value, self.found)),
             _ => Err(self.found),
@@ -109,7 +101,7 @@ impl<'a> Report<'a> {
     }
 
     /// The value, or `None` after adding its problem.
-    pub(crate) fn take<T>(&mut self, result: Result<T, Problem>) -> Option<T> {
+    pub fn take<T>(&mut self, result: Result<T, Problem>) -> Option<T> {
         result.map_err(|problem| self.add(problem)).ok()
     }
 }

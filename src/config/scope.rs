@@ -9,8 +9,8 @@ use kraftd_core::keys::{self as keys, Value};
 use super::jaas::{self, Section};
 use super::model::{Config, Secret};
 
-pub(super) const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
-pub(super) const CLIENT_MECHANISM: &str = "sasl.mechanism";
+pub(crate) const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
+pub(crate) const CLIENT_MECHANISM: &str = "sasl.mechanism";
 
 /// The configs that a node sets for each SASL mechanism. A client has one mechanism, and needs no
 /// prefix.
@@ -44,9 +44,9 @@ pub struct Scope {
     prefixes: Vec<String>,
     texts: BTreeMap<String, Secret>,
     jaas: Option<Section>,
-    pub(super) peers: PeerKind,
+    pub(crate) peers: PeerKind,
     /// The file names its SASL configs as Kafka's clients do, and not as a controller does.
-    pub(super) has_client_names: bool,
+    pub(crate) has_client_names: bool,
 }
 
 /// Trims a value. Java ignores spaces around every value, also around a password.
@@ -102,8 +102,8 @@ impl Scope {
     }
 
     /// This scope with the given section of a JAAS file.
-    #[cfg(test)]
-    pub(crate) fn with_jaas(self, jaas: Option<Section>) -> Self {
+    #[must_use]
+    pub fn with_jaas(self, jaas: Option<Section>) -> Self {
         Self { jaas, ..self }
     }
 

@@ -23,14 +23,14 @@ const CLIENT_CONFIGS: [&str; 7] = [
 const SECRET_WORDS: [&str; 3] = ["passphrase", "password", "secret"];
 
 /// The start of a PEM text, which a finding has as its key.
-pub(super) const PEM_MARK: &str = "-----BEGIN";
+pub(crate) const PEM_MARK: &str = "-----BEGIN";
 
 /// The most edits in a misspelt name. A short name may have only one for each four characters.
 const EDITS_MAX: usize = 3;
 
 /// Whether the name of this property cannot be a secret or a part of one. `previous` is the name
 /// and the value of the property before it.
-pub(super) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>) -> bool {
+pub(crate) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>) -> bool {
     if is_known(name) || name == PEM_MARK {
         return true;
     }
@@ -53,7 +53,7 @@ pub(super) fn is_public(name: &str, value: &str, previous: Option<(&str, &str)>)
 /// Whether a message may show the name in an argument of `--override`. No editor wraps an argument,
 /// and it has no line number by which a user could find it, so its name is hidden only if the `=`
 /// seems to be missing.
-pub(super) fn is_public_override(name: &str, value: &str) -> bool {
+pub(crate) fn is_public_override(name: &str, value: &str) -> bool {
     is_public(name, value, None) || (!value.is_empty() && !continues_secret_name(name))
 }
 
@@ -73,7 +73,7 @@ fn has_known_start(name: &str) -> bool {
 }
 
 /// Whether messages show the value of this config. That of an unknown one may be a secret.
-pub(super) fn has_public_value(name: &str) -> bool {
+pub(crate) fn has_public_value(name: &str) -> bool {
     (is_known(name) || name.starts_with("config.providers")) && !is_secret(name)
 }
 
@@ -84,7 +84,7 @@ fn is_secret(name: &str) -> bool {
 }
 
 /// The position in `value` at which a property with a secret begins.
-pub(super) fn find_secret_property(value: &str) -> Option<usize> {
+pub(crate) fn find_secret_property(value: &str) -> Option<usize> {
     // The secret can follow a `=`, a `:`, a space, or the name itself. Only the reference to a
     // config provider, as in `${file:path:ssl.key.password}`, has the name without a secret.
     let has_secret = |rest: &str| !rest.is_empty() && !rest.starts_with('}');
@@ -95,7 +95,7 @@ pub(super) fn find_secret_property(value: &str) -> Option<usize> {
 }
 
 /// Whether `text` begins with a property whose value no message shows, such as that of a plugin.
-pub(super) fn begins_hidden_property(text: &str) -> bool {
+pub(crate) fn begins_hidden_property(text: &str) -> bool {
     let Some((name, _)) = text.split_once('=') else {
         return false;
     };
@@ -109,7 +109,7 @@ fn secret_configs() -> impl Iterator<Item = &'static str> {
 }
 
 /// Whether further characters follow the name of a secret config.
-pub(super) fn continues_secret_name(name: &str) -> bool {
+pub(crate) fn continues_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let continues = |text: &str, part: &str| {
         text.split_once(part)
@@ -147,7 +147,7 @@ fn is_near_known(name: &str) -> bool {
 }
 
 /// The one of the `known` names that `name` misspells with the fewest edits.
-pub(super) fn nearest(
+pub(crate) fn nearest(
     known: impl Iterator<Item = &'static str>,
     name: &str,
 ) -> Option<&'static str> {

@@ -106,7 +106,7 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
 impl Review<'_> {
     /// Reports typing mistakes in names and values. It runs after the other checks, to explain
     /// their errors.
-    pub(super) fn slips(&mut self) {
+    pub(crate) fn slips(&mut self) {
         for (name, text) in self.values.texts() {
             let shown = as_in_editor(name);
             let intended = shown.replace(is_invisible, "");
@@ -150,7 +150,7 @@ mod tests {
     fn space_after_a_backslash_is_the_first_finding() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "node.id=1\nssl.key.password=\\ \n  hush\n").unwrap();
-        let findings = crate::config::load(file.path(), &[]).unwrap_err();
+        let findings = crate::load(file.path(), &[]).unwrap_err();
         assert!(findings[0].rule.starts_with("line 2 has a space"));
         assert!(findings[0].is_about(file.path()));
         assert!(!texts(&findings).contains("hush"));

@@ -16,16 +16,16 @@ use super::{properties, secret_names, unknown};
 
 /// The input of all checks.
 #[derive(Default)]
-pub(super) struct Source {
-    pub(super) pairs: Pairs,
-    pub(super) origins: PropertyOrigins,
-    pub(super) redaction: Redaction,
+pub(crate) struct Source {
+    pub(crate) pairs: Pairs,
+    pub(crate) origins: PropertyOrigins,
+    pub(crate) redaction: Redaction,
     /// The keys that the file sets to different values.
-    pub(super) duplicates: Vec<String>,
+    pub(crate) duplicates: Vec<String>,
     /// The warning about a line that does not continue because a space follows its backslash.
-    pub(super) broken_line: Option<Finding>,
+    pub(crate) broken_line: Option<Finding>,
     /// The findings about values that include a property with a secret.
-    pub(super) joined_secrets: Vec<Finding>,
+    pub(crate) joined_secrets: Vec<Finding>,
 }
 
 impl Source {
@@ -33,7 +33,7 @@ impl Source {
     ///
     /// # Errors
     /// The file is unreadable or malformed.
-    pub(super) fn read(path: Option<&Path>, overrides: &[Override]) -> Result<Self, Finding> {
+    pub(crate) fn read(path: Option<&Path>, overrides: &[Override]) -> Result<Self, Finding> {
         let mut source = Self::default();
         let file = path.map(|path| source.read_file(path)).transpose()?;
         source.merge(file.unwrap_or_default(), overrides);
@@ -41,7 +41,7 @@ impl Source {
     }
 
     /// Properties in memory, which have no origin.
-    pub(super) fn of_pairs(file: Vec<(String, String)>, overrides: &[String]) -> Self {
+    pub(crate) fn of_pairs(file: Vec<(String, String)>, overrides: &[String]) -> Self {
         let lines = file
             .into_iter()
             .map(|(key, value)| Line::unnumbered(key, value));
@@ -49,7 +49,7 @@ impl Source {
     }
 
     /// Builds a source from parsed lines and overrides. It records no origins.
-    pub(super) fn of_lines(lines: Vec<Line>, overrides: &[String]) -> Self {
+    pub(crate) fn of_lines(lines: Vec<Line>, overrides: &[String]) -> Self {
         let mut source = Self::default();
         source.merge(lines, &Override::parse(overrides, None));
         source
@@ -59,7 +59,7 @@ impl Source {
     ///
     /// # Errors
     /// The `findings` so far with those of the providers, if at least one of them refuses.
-    pub(super) fn resolve(mut self, mut findings: Vec<Finding>) -> Result<Self, Vec<Finding>> {
+    pub(crate) fn resolve(mut self, mut findings: Vec<Finding>) -> Result<Self, Vec<Finding>> {
         let environment = Environment::of_process();
         findings.extend(providers::resolve(&mut self.pairs, environment));
         if !findings.iter().any(Finding::refuses) {

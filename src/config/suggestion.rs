@@ -5,7 +5,7 @@ use kraftd_core::keys;
 use super::secret_names;
 
 /// The `fix` for an unknown name, with the config that its author may have meant.
-pub(super) fn with_suggestion(name: &str, fix: &str) -> String {
+pub(crate) fn with_suggestion(name: &str, fix: &str) -> String {
     // A name that continues that of a secret config can end with a password, whose length a
     // suggestion would reveal.
     if secret_names::continues_secret_name(name) {

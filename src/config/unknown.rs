@@ -6,7 +6,7 @@ use super::finding::Severity::{Unsupported, Warning};
 use super::finding::{RENAME, UNREAD, Usage};
 
 /// The key of Strimzi's metrics reporter that kraftd reads, also with `.enable`.
-pub(super) const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";
+pub(crate) const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";
 
 /// Configs of Kafka 3.9 that its controller obeys or refuses, and what to do about them.
 #[rustfmt::skip]
@@ -49,16 +49,16 @@ const OF_PLUGINS: [&str; 7] = [
 ];
 
 /// Whether only Confluent Server has a config of this name.
-pub(super) fn is_of_confluent_server(name: &str) -> bool {
+pub(crate) fn is_of_confluent_server(name: &str) -> bool {
     name.starts_with("confluent.") && !is_of_plugin(name)
 }
 
-pub(super) fn is_of_plugin(name: &str) -> bool {
+pub(crate) fn is_of_plugin(name: &str) -> bool {
     OF_PLUGINS.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether Kafka 3.9 has a config of this name, and 4.0 has removed it.
-pub(super) fn is_removed(name: &str) -> bool {
+pub(crate) fn is_removed(name: &str) -> bool {
     let names = REMOVED.iter().map(|(removed, _)| *removed);
     names
         .chain(OF_KAFKA_3.split(' '))
@@ -66,7 +66,7 @@ pub(super) fn is_removed(name: &str) -> bool {
 }
 
 /// What kraftd does with a property whose name is not in the table of configs.
-pub(super) fn usage(name: &str) -> Usage {
+pub(crate) fn usage(name: &str) -> Usage {
     // The operator chooses a part of the names for config providers and for ranges of policies.
     if name.starts_with("config.providers.")
         || name.starts_with(REPORTER_LISTENER)

@@ -21,7 +21,7 @@ const KNOWN_REPORTERS: [&str; 3] = [
 
 /// Whether an operator would miss what a config does in the Java controller: it loads a class that
 /// reports metrics, or that does the cryptography. The other configs only tune the JVM process.
-pub(super) fn is_missed(key: &Key, value: &Value) -> bool {
+pub(crate) fn is_missed(key: &Key, value: &Value) -> bool {
     let is_known = |class: &String| KNOWN_REPORTERS.iter().any(|start| class.starts_with(start));
     match (key.name, value) {
         ("metric.reporters" | "kafka.metrics.reporters", Value::List(classes)) => {
@@ -36,7 +36,7 @@ pub(super) fn is_missed(key: &Key, value: &Value) -> bool {
 }
 
 /// Whether the name of a config shows that a controller never reads it, before any value is known.
-pub(super) fn is_only_for_brokers(name: &str, pairs: &Pairs) -> bool {
+pub(crate) fn is_only_for_brokers(name: &str, pairs: &Pairs) -> bool {
     let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {
         let is_of_brokers = keys::find(name).is_some_and(|key| key.reader == Reader::Brokers);
         return is_of_brokers || (keys::find(name).is_none() && unknown::is_of_plugin(name));
@@ -53,7 +53,7 @@ pub(super) fn is_only_for_brokers(name: &str, pairs: &Pairs) -> bool {
 }
 
 /// The note about the configs of these names. It shows no value, since plugins have secrets.
-pub(super) fn note(mut names: Vec<String>, redaction: &Redaction) -> Option<Finding> {
+pub(crate) fn note(mut names: Vec<String>, redaction: &Redaction) -> Option<Finding> {
     if names.is_empty() {
         return None;
     }

@@ -273,7 +273,7 @@ fn plugin_fix(key: &Key) -> &'static str {
 }
 
 /// What kraftd does with this value of a key.
-pub(super) fn usage(key: &Key, value: Option<&Value>) -> Usage {
+pub(crate) fn usage(key: &Key, value: Option<&Value>) -> Usage {
     let Some(value) = value.filter(|value| !is_default(key, Some(value))) else {
         return Usage::Fine;
     };

@@ -1,7 +1,7 @@
 //! The controller's decisions: who leads the quorum, what a request changes, and what is committed.
 //!
 //! The core has no IO, clock, random source, threads or async. [`node::Node`] takes an event and
-//! the time, and returns effects: write, send, reply, publish. `kraftd-shell` carries them out, and
+//! the time, and returns effects: write, send, reply, publish. The `runtime` carries them out, and
 //! so does the simulation.
 //!
 //! | module | has |
@@ -28,6 +28,4 @@ pub mod keys;
 pub mod node;
 pub mod raft;
 pub mod records;
-#[cfg(test)]
-mod tests;
 pub mod types;

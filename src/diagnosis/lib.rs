@@ -132,7 +132,7 @@
 //! | which nodes can restart together | `stop/waves.rs` | `restart_waves` |
 //!
 //! Further reasons for "unknown" are outside this crate, in `src/cli/can_stop.rs` and in
-//! `Doubt::against_stop` of `src/observer/source/observation.rs`. `stop/mod.rs` summarizes them.
+//! `Doubt::against_stop` of `src/inspection/source/observation.rs`. `stop/mod.rs` summarizes them.
 //!
 //! **`elect`**
 //!

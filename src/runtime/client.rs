@@ -7,16 +7,16 @@ use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::types::Timestamp;
-use kraftd_shell::auth::ClientLogin;
-use kraftd_shell::auth::oauth::Origin;
-use kraftd_shell::client::Outgoing;
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::config::client::{
+use kraftd_config::client::{
     API_TIMEOUT, BootstrapAddresses, ClientConfig, ClientConfigError, PeerKind,
 };
-use kraftd_shell::config::{Config, Finding, HostPort, InvalidConfig, Scope, jaas, keys};
-use kraftd_shell::net::{Tls, oauth, wall_clock};
+use kraftd_config::{Config, Finding, HostPort, InvalidConfig, Scope, jaas, keys};
+use kraftd_core::types::Timestamp;
+use kraftd_network::client::Outgoing;
+use kraftd_network::client::PeerSettings;
+use kraftd_security::auth::ClientLogin;
+use kraftd_security::auth::oauth::Origin;
+use kraftd_security::transport::{Tls, oauth, wall_clock};
 
 use super::peers;
 use super::security::{self, Secured};

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kraftd_config::client::ClientConfig;
+use kraftd_config::keys::BROKER_CLIENT_CONFIG;
+use kraftd_config::{Finding, Scope};
 use kraftd_core::types::OneLine;
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::config::client::ClientConfig;
-use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
-use kraftd_shell::config::{Finding, Scope};
-use kraftd_shell::net::{Tls, Urgency, wall_clock};
+use kraftd_network::client::PeerSettings;
+use kraftd_security::transport::{Tls, Urgency, wall_clock};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kraftd_core::types::{Instant, Now};
-use kraftd_shell::net::wall_clock;
+use kraftd_security::transport::wall_clock;
 
 /// The monotonic and the wall clock, as numbers for the core.
 #[derive(Clone, Copy, Debug)]

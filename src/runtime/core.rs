@@ -15,10 +15,10 @@ use kraftd_core::controller::safeguards::CrashSignal;
 use kraftd_core::node::{Answer, Effect, Event, Node, PublishedState};
 use kraftd_core::raft::Response;
 use kraftd_core::types::{Instant, Offset, ReplicaKey, Ticket};
-use kraftd_shell::client::Peers;
-use kraftd_shell::client::brokers::SafeguardClient;
-use kraftd_shell::net::kubernetes;
-use kraftd_shell::storage::threads::Disk;
+use kraftd_network::client::Peers;
+use kraftd_network::client::brokers::SafeguardClient;
+use kraftd_security::transport::kubernetes;
+use kraftd_storage::threads::Disk;
 use tokio::sync::oneshot;
 
 use super::clock::Clock;
@@ -27,7 +27,7 @@ use super::leaderless::LeaderWatch;
 use super::message::Message;
 use super::status::{self, Reporter};
 use super::{redirect, snapshot};
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// The handle with which other threads pass messages to the core.
 #[derive(Clone)]

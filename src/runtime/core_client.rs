@@ -13,8 +13,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use kraftd_core::node::{Answer, PublishedState, Request};
 use kraftd_core::types::{Instant, NodeId, ReplicaKey, Ticket};
-use kraftd_shell::server::{self, core::Busy};
-use kraftd_shell::storage::threads::Downloads;
+use kraftd_network::server::{self, core::Busy};
+use kraftd_storage::threads::Downloads;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::clock::Clock;

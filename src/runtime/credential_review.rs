@@ -7,11 +7,11 @@ use std::time::Duration;
 use kraftd_core::types::NodeId;
 use kraftd_core::types::credentials::CredentialReport;
 use kraftd_core::types::format::{examples, form};
-use kraftd_shell::server::CredentialReview;
+use kraftd_network::server::CredentialReview;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// The interval between two reviews. It is short, because a script may run `can-stop` right after
 /// it has changed a password.

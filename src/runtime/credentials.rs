@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use kraftd_config::Config;
 use kraftd_core::controller::security::tokens::{self, TokenSecret};
 use kraftd_core::image::replayer::{Admission, OnFault, Replayer, Visitor};
 use kraftd_core::image::{Image, ScramCredential};
@@ -18,10 +19,9 @@ use kraftd_core::records::batch::RawRecord;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::scram::ScramMechanism;
 use kraftd_core::types::{Offset, Principal};
-use kraftd_shell::auth::{Credentials, TokenCredential};
-use kraftd_shell::config::Config;
-use kraftd_shell::storage::fault::Result;
-use kraftd_shell::storage::reader::{Item, Source};
+use kraftd_security::auth::{Credentials, TokenCredential};
+use kraftd_storage::fault::Result;
+use kraftd_storage::reader::{Item, Source};
 
 /// The credentials of the cluster whose metadata `published` holds. Without
 /// `delegation.token.secret.key` there are no tokens.
@@ -159,7 +159,7 @@ mod tests {
     use kraftd_core::records::batch::BatchBuilder;
     use kraftd_core::records::{DelegationTokenRecord, UserScramCredentialRecord};
     use kraftd_core::types::{NodeId, Timestamp};
-    use kraftd_shell::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
+    use kraftd_storage::directory::{self, DirectoryOptions, PARTITION_DIR};
 
     use super::*;
 

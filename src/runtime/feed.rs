@@ -12,10 +12,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
 use super::{snapshot, thread};
-use crate::observer::history::feed::{Event, Feed};
-use crate::observer::source::follower::{LogFollower, Pace, Read, snapshot_for};
-use crate::observer::source::live::Live;
-use crate::observer::tree::Provenance;
+use crate::inspection::history::feed::{Event, Feed};
+use crate::inspection::source::follower::{LogFollower, Pace, Read, snapshot_for};
+use crate::inspection::source::live::Live;
+use crate::inspection::tree::Provenance;
 
 /// A change feed, and the reader of the log files that supply it.
 pub(super) struct Reader {

@@ -5,7 +5,7 @@ use kraftd_core::raft::{PeerName, Raft};
 use kraftd_core::types::silence::LEADER_LOST_MS;
 use kraftd_core::types::{Instant, NodeId};
 use kraftd_diagnosis::health;
-use kraftd_shell::client::PeerStatus;
+use kraftd_network::client::PeerStatus;
 
 /// The time between two checks, in milliseconds.
 const CHECK_MS: u64 = 1_000;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use kraftd_diagnosis::facts::controller_lists::AddressTestPlan;
 use tokio::time::{Instant, sleep};
 
-use crate::observer::clients::quorum::listed_addresses::run;
-use crate::observer::source::live::Live;
+use crate::inspection::clients::quorum::listed_addresses::run;
+use crate::inspection::source::live::Live;
 
 /// How often a running node looks for changes of the lists and the voters.
 const TICK: Duration = Duration::from_secs(1);

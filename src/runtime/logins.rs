@@ -3,10 +3,10 @@
 
 use std::path::Path;
 
-use kraftd_shell::client::brokers::BROKER_TIMEOUT;
-use kraftd_shell::config::client::{ClientConfig, ClientConfigError};
-use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
-use kraftd_shell::config::{Config, Finding, FindingKind, InvalidConfig, Severity};
+use kraftd_config::client::{ClientConfig, ClientConfigError};
+use kraftd_config::keys::BROKER_CLIENT_CONFIG;
+use kraftd_config::{Config, Finding, FindingKind, InvalidConfig, Severity};
+use kraftd_network::client::brokers::BROKER_TIMEOUT;
 
 use super::client::{Client, ClientWarning};
 use super::security::{self, Secured};
@@ -125,7 +125,7 @@ mod tests {
         if let Some(text) = client {
             std::fs::write(file, text).unwrap();
         }
-        secure(&kraftd_shell::config::load(&path, &[])?.config)
+        secure(&kraftd_config::load(&path, &[])?.config)
     }
 
     #[test]

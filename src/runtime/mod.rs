@@ -29,11 +29,11 @@ mod parts;
 mod peers;
 mod place;
 mod prober;
+mod process;
 mod progress;
 mod protections;
 mod redirect;
 mod security;
-mod shell;
 mod signals;
 mod snapshot;
 mod status;
@@ -52,19 +52,19 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use kraftd_common::drill::is_drill_id;
+use kraftd_config::Config;
+pub use kraftd_config::client::{ClientConfig, ClientOptions};
+use kraftd_config::moved::AUTHORIZER;
 use kraftd_core::controller::Settings;
 use kraftd_core::image::Image;
 use kraftd_core::node::{Event, Node};
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::Offset;
-use kraftd_shell::client::peer::forbid_connections;
-use kraftd_shell::config::Config;
-pub use kraftd_shell::config::client::{ClientConfig, ClientOptions};
-use kraftd_shell::config::moved::AUTHORIZER;
-pub use kraftd_shell::server::LogLevels;
-use kraftd_shell::server::{self, CredentialReview, Listening, OpenFiles};
-use kraftd_shell::storage::directory::{DirectoryOptions, OpenedDirectories, PARTITION_DIR};
-use kraftd_shell::storage::{RESTORE_ADVICE, RepairOptions};
+use kraftd_network::client::peer::forbid_connections;
+pub use kraftd_network::server::LogLevels;
+use kraftd_network::server::{self, CredentialReview, Listening, OpenFiles};
+use kraftd_storage::directory::{DirectoryOptions, OpenedDirectories, PARTITION_DIR};
+use kraftd_storage::{RESTORE_ADVICE, RepairOptions};
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
@@ -79,13 +79,13 @@ use self::monitor::Monitor;
 pub use self::own_facts::volume;
 use self::parts::FirstImage;
 pub use self::parts::{check_authorizer, settings_in};
+use self::process::Process;
 pub use self::protections::try_file;
-use self::shell::Shell;
 pub use self::signals::exit_on_stop;
 use self::signals::{Signals, StopRequest};
 pub use self::snapshot::load_whole as load_snapshot;
 use self::thread::CoreThread;
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// How long pending responses may take when the process stops.
 const RESPONSES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -115,10 +115,10 @@ pub fn run(
         config,
         logins,
         files,
-        directories: shell::directories(config, Some(file), repair),
+        directories: process::directories(config, Some(file), repair),
         recovery,
     };
-    shell::run(|shell| serve(start, shell, levels))?
+    process::run(|process| serve(start, process, levels))?
 }
 
 /// Everything that a start needs.
@@ -157,7 +157,7 @@ impl Start<'_> {
             checked.await.map_err(|_| anyhow!(snapshot::PANIC))??;
         }
 
-        let open = |options| shell::open(options, core, thread);
+        let open = |options| process::open(options, core, thread);
         let opened = match open(self.directories.clone()).await? {
             Ok(opened) => opened,
             Err(fault) => {
@@ -249,8 +249,8 @@ impl Start<'_> {
     }
 }
 
-async fn serve(start: Start<'_>, shell: Shell, levels: LogLevels) -> anyhow::Result<()> {
-    let Signals { mut stop, snapshot } = shell.signals;
+async fn serve(start: Start<'_>, process: Process, levels: LogLevels) -> anyhow::Result<()> {
+    let Signals { mut stop, snapshot } = process.signals;
     let config = start.config;
     let monitor = Monitor::start(&start.logins.own, start.logins.token_dir(config))?;
     let security = start.logins.own.security.clone();
@@ -263,14 +263,14 @@ async fn serve(start: Start<'_>, shell: Shell, levels: LogLevels) -> anyhow::Res
             tracing::info!("Stopping during startup");
             stderr::exit(0)
         }
-        loaded = start.load(&monitor, &shell.thread, shell.clock) => loaded?,
+        loaded = start.load(&monitor, &process.thread, process.clock) => loaded?,
     };
 
     let core = loaded.core;
     let live = Arc::downgrade(&core.live);
     let sender = core.sender.clone();
     tokio::spawn(forward_snapshot_signals(snapshot, sender.clone()));
-    let mut ended = shell.thread.run(move || core.run(&loaded.messages));
+    let mut ended = process.thread.run(move || core.run(&loaded.messages));
     let client = Arc::new(loaded.client);
     let mut server = loaded.listening.serve(client, loaded.settings, levels);
     if security.is_secured() {
@@ -286,15 +286,15 @@ async fn serve(start: Start<'_>, shell: Shell, levels: LogLevels) -> anyhow::Res
             tracing::info!("Stopping");
             let signalled_at = tokio::time::Instant::now();
             let end = match request {
-                StopRequest::Terminate => shell::terminate(&sender, ended, &mut stop).await,
-                StopRequest::AtOnce => shell::stop(&sender, ended).await,
+                StopRequest::Terminate => process::terminate(&sender, ended, &mut stop).await,
+                StopRequest::AtOnce => process::stop(&sender, ended).await,
             };
             let time_left = RESPONSES_END_AFTER_SIGNAL.saturating_sub(signalled_at.elapsed());
             responses_timeout = responses_timeout.min(time_left);
             end
         }
         () = server.listener_ended() => {
-            let _ = shell::stop(&sender, ended).await;
+            let _ = process::stop(&sender, ended).await;
             bail!("Stopped: a listener ended, which is a bug");
         }
     };

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
+use kraftd_config::Config;
 use kraftd_core::controller::Settings;
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::config::Config;
+use kraftd_network::client::PeerSettings;
 use tokio::sync::watch;
 
 use super::core::Core;
 use super::prober::Prober;
 use super::security::Secured;
 use super::{listed_addresses, progress, stderr, systemd, voters};
-use crate::observer::http::{self, TOKEN_FILE, Token};
-use crate::observer::source::live::Live;
+use crate::inspection::http::{self, TOKEN_FILE, Token};
+use crate::inspection::source::live::Live;
 
 /// The HTTP server, if it is configured. Dropping it stops the server.
 pub(super) struct Monitor {

@@ -9,7 +9,7 @@ use kraftd_diagnosis::facts::digest::TopicDigestTracker;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 const PERIOD: Duration = Duration::from_secs(1);
 

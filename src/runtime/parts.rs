@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use anyhow::{anyhow, bail};
+use kraftd_config::moved::AUTHORIZER;
+use kraftd_config::{Config, own_host};
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::brokers::register_controller::{self, Registration};
 use kraftd_core::controller::configs::policies::Policies;
@@ -17,9 +19,7 @@ use kraftd_core::records::ControllerEndpoint;
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
 use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{NodeId, Offset, ReplicaKey, Uuid};
-use kraftd_shell::config::moved::AUTHORIZER;
-use kraftd_shell::config::{self, Config, own_host};
-use kraftd_shell::storage::directory::{OpenedDirectories, random_id};
+use kraftd_storage::directory::{OpenedDirectories, random_id};
 
 use super::clock::Clock;
 
@@ -146,7 +146,10 @@ pub fn check_authorizer(image: &Image, class: Option<&str>) -> anyhow::Result<Op
 }
 
 /// The advertised endpoints of the controller listeners.
-pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<config::Endpoint> {
+pub(super) fn endpoints(
+    config: &Config,
+    ports: &HashMap<String, u16>,
+) -> Vec<kraftd_config::Endpoint> {
     let mut endpoints = config.advertised_listeners.clone();
     for endpoint in &mut endpoints {
         let own_host = || own_host::canonical().to_owned();
@@ -164,7 +167,7 @@ pub(super) fn endpoints(config: &Config, ports: &HashMap<String, u16>) -> Vec<co
 fn keep_recorded_hosts(
     config: &Config,
     opened: &OpenedDirectories,
-    endpoints: &mut [config::Endpoint],
+    endpoints: &mut [kraftd_config::Endpoint],
 ) {
     let mut newest_first = opened.recovered.control.iter().rev();
     let voters = newest_first.find_map(|(_, record)| match record {
@@ -195,13 +198,13 @@ fn keep_recorded_hosts(
 fn raft_config(
     config: &Config,
     opened: &OpenedDirectories,
-    endpoints: &[config::Endpoint],
+    endpoints: &[kraftd_config::Endpoint],
     seed: u64,
 ) -> RaftConfig {
     let quorum = &config.quorum;
     let listener = config.controller_listener_names.first();
     let listener = listener.cloned().unwrap_or_default();
-    let voter = |(&id, address): (&NodeId, &config::HostPort)| VoterNode {
+    let voter = |(&id, address): (&NodeId, &kraftd_config::HostPort)| VoterNode {
         key: ReplicaKey {
             id,
             directory: Uuid::nil(),
@@ -246,15 +249,15 @@ pub(super) fn retention(config: &Config) -> RetentionRules {
 /// # Errors
 /// The file cannot be read.
 pub fn settings_in(file: Option<&Path>) -> anyhow::Result<Settings> {
-    if let Some(Ok(loaded)) = file.map(|file| config::load(file, &[])) {
+    if let Some(Ok(loaded)) = file.map(|file| kraftd_config::load(file, &[])) {
         return Ok(settings(&loaded.config, ""));
     }
 
-    let (mut texts, _) = config::read_texts(file, &[]).map_err(|findings| {
+    let (mut texts, _) = kraftd_config::read_texts(file, &[]).map_err(|findings| {
         anyhow!(findings.iter().map(ToString::to_string).collect::<String>())
     })?;
     texts.retain(|name, text| {
-        config::keys::find_prefixed(name).is_some_and(|key| key.read(text).is_ok())
+        kraftd_config::keys::find_prefixed(name).is_some_and(|key| key.read(text).is_ok())
     });
     Ok(Settings::read(texts))
 }
@@ -264,8 +267,12 @@ pub(super) fn settings(config: &Config, cluster_id: &str) -> Settings {
     // `DescribeConfigs` lists the names of unknown configs, too.
     let originals = config.originals.iter();
     let originals = originals.filter(|(key, _)| !config.redaction.hides_name(key));
-    let texts =
-        originals.map(|(key, value)| (key.clone(), config::hide_url_credentials(key, &value.0)));
+    let texts = originals.map(|(key, value)| {
+        (
+            key.clone(),
+            kraftd_config::hide_url_credentials(key, &value.0),
+        )
+    });
 
     Settings {
         node_id: config.node_id,
@@ -285,8 +292,8 @@ pub(super) fn settings(config: &Config, cluster_id: &str) -> Settings {
 }
 
 /// The registration of this process (KIP-919), with a new incarnation at every start.
-fn registration(endpoints: &[config::Endpoint], settings: &Settings) -> Registration {
-    let listener = |endpoint: &config::Endpoint| ControllerEndpoint {
+fn registration(endpoints: &[kraftd_config::Endpoint], settings: &Settings) -> Registration {
+    let listener = |endpoint: &kraftd_config::Endpoint| ControllerEndpoint {
         name: endpoint.name.clone(),
         host: endpoint.host.clone().unwrap_or_default(),
         port: endpoint.port,
@@ -385,7 +392,7 @@ mod tests {
             ("ssl.key.passwordhush", ""),
         ];
         let texts = texts.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let config = config::of_texts(texts.into()).unwrap().config;
+        let config = kraftd_config::of_texts(texts.into()).unwrap().config;
 
         let described = settings(&config, "cluster").static_configs;
         assert!(described.contains_key("my.plugin.url"));

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_shell::client::brokers::SafeguardClient;
-use kraftd_shell::client::{PeerSettings, Peers};
-use kraftd_shell::config::Config;
-use kraftd_shell::server::security::Security;
+use kraftd_config::Config;
+use kraftd_network::client::brokers::SafeguardClient;
+use kraftd_network::client::{PeerSettings, Peers};
+use kraftd_network::server::security::Security;
 use tokio::runtime::Handle;
 
 use super::core::CoreSender;

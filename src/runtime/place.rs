@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use kraftd_core::types::Offset;
-use kraftd_shell::storage::reader::{Item, Source};
+use kraftd_storage::reader::{Item, Source};
 
 /// File and position of the batch with `offset` in the log of `directory`, if it is found.
 pub(super) fn find(directory: &Path, offset: Offset) -> Option<String> {

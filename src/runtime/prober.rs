@@ -8,17 +8,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kraftd_config::{Config, HostPort};
 use kraftd_core::node::{Reachability, Status};
 use kraftd_core::raft::{DescribeQuorumResponse, LocalStatus, RaftError};
 use kraftd_core::types::silence::VOTER_UNREACHABLE_MS;
 use kraftd_core::types::{ErrorCode, NodeId};
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::peer::Connection;
-use kraftd_shell::config::{Config, HostPort};
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::peer::Connection;
 use tokio::time::{Instant, sleep};
 
 use super::status::Probed;
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// The time between two checks for work.
 const PERIOD: Duration = Duration::from_millis(100);

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use kraftd_config::Config;
 use kraftd_core::node::Event;
-use kraftd_shell::config::Config;
-use kraftd_shell::net::aside::Runtimes;
-use kraftd_shell::storage::directory::{self, DirectoryOptions, OpenedDirectories};
-use kraftd_shell::storage::{RepairOptions, StorageFault};
+use kraftd_security::transport::aside::Runtimes;
+use kraftd_storage::directory::{self, DirectoryOptions, OpenedDirectories};
+use kraftd_storage::{RepairOptions, StorageFault};
 use tokio::sync::oneshot::{self, error::RecvError};
 use tokio::time::timeout;
 
@@ -24,7 +24,7 @@ use super::thread::{self, CoreThread};
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The resources of the process.
-pub(super) struct Shell {
+pub(super) struct Process {
     pub(super) clock: Clock,
     pub(super) signals: Signals,
     pub(super) thread: CoreThread,
@@ -32,7 +32,7 @@ pub(super) struct Shell {
 
 /// Runs `serve` in a tokio runtime, while the calling thread is the core thread.
 pub(super) fn run<F: Future<Output: Send>>(
-    serve: impl FnOnce(Shell) -> F + Send,
+    serve: impl FnOnce(Process) -> F + Send,
 ) -> anyhow::Result<F::Output> {
     let clock = Clock::start();
     let runtimes = Runtimes::start().context("Cannot start the network threads")?;
@@ -45,12 +45,12 @@ pub(super) fn run<F: Future<Output: Send>>(
     };
 
     let (thread, work) = thread::core_thread();
-    let shell = Shell {
+    let process = Process {
         clock,
         signals,
         thread,
     };
-    let serve = || runtime.block_on(serve(shell));
+    let serve = || runtime.block_on(serve(process));
     let ended = std::thread::scope(|scope| {
         let serving = std::thread::Builder::new()
             .name("kraftd-serve".to_owned())

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::clock::Clock;
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// The time between two lines about long work.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(3);

@@ -9,6 +9,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kraftd_common::Failure;
+use kraftd_config::Config;
+use kraftd_config::keys::BROKER_CLIENT_LISTENER;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
 use kraftd_core::image::{Broker, Image, ScanPosition};
@@ -18,16 +20,14 @@ use kraftd_diagnosis::protections::doubts::AccessDoubts;
 use kraftd_diagnosis::protections::exemption::CrashDetectionExemption;
 use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_directory_ids};
 use kraftd_diagnosis::protections::rights::{PATTERNS_PER_TRIAL_MAX, full_trial_sample};
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::{BrokerClient, Trier};
-use kraftd_shell::config::Config;
-use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::brokers::{BrokerClient, Trier};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::logins::Logins;
 use super::parts;
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// The interval between two rounds, each of which publishes the protections.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use kraftd_config::{Config, Finding, Provided, Scope};
 use kraftd_core::controller::security::tokens::TokenSecret;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::node::PublishedState;
 use kraftd_core::types::{NodeId, OneLine, Timestamp};
-use kraftd_shell::auth::ClientLogin;
-use kraftd_shell::config::{Config, Finding, Provided, Scope};
-use kraftd_shell::net::{self, Tls, Urgency, oauth};
-use kraftd_shell::server::security::{self, Security};
+use kraftd_network::server::security::{self, Security};
+use kraftd_security::auth::ClientLogin;
+use kraftd_security::transport::{self, Tls, Urgency, oauth};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::credentials;
-use crate::observer::http;
+use crate::inspection::http;
 
 /// How often files and dynamic configurations are compared with what is in use.
 pub(super) const PERIOD: Duration = Duration::from_secs(5);
@@ -91,7 +91,7 @@ impl Secured {
     #[must_use]
     pub(super) fn keep_current(&self, config: &Config) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
-        let now = net::wall_clock();
+        let now = transport::wall_clock();
 
         // A process without listeners watches the certificate of its outgoing connections.
         let outgoing = if config.listeners.is_empty() {
@@ -192,7 +192,7 @@ async fn watch(
             let dynamic = listener_configs(published.load().quorum_auth_image(), node);
             for watched in &mut all {
                 watched.reload(&values.provided, &dynamic);
-                watched.warn_of_expiry(net::wall_clock());
+                watched.warn_of_expiry(transport::wall_clock());
             }
             (all, values)
         });

@@ -35,7 +35,7 @@ impl Signals {
 
         // A JVM survives this request for a thread dump, which `jstack` and `jcmd` send too. The
         // handler stays after the drop.
-        if kraftd_shell::config::jvm::command_line().is_some() {
+        if kraftd_config::jvm::command_line().is_some() {
             drop(listen(SignalKind::quit())?);
         }
 

@@ -10,9 +10,9 @@ use kraftd_core::image::replayer::{BadRecord, OnFault, Replayer, SkippedRecords,
 use kraftd_core::node::{Event, FailedSnapshotLoad, ReplayedSnapshot};
 use kraftd_core::records::{DecodeError, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
-use kraftd_shell::storage::named::NamedPath;
-use kraftd_shell::storage::reader::read_ahead;
-use kraftd_shell::storage::snapshot::{self, SnapshotFile};
+use kraftd_storage::named::NamedPath;
+use kraftd_storage::reader::read_ahead;
+use kraftd_storage::snapshot::{self, SnapshotFile};
 
 use super::progress::Loading;
 use super::thread;
@@ -168,7 +168,7 @@ fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::R
 mod tests {
     use kraftd_core::records::{BeginTransactionRecord, EndTransactionRecord, Record};
     use kraftd_core::types::{Epoch, Timestamp};
-    use kraftd_shell::storage::snapshot::SnapshotWriter;
+    use kraftd_storage::snapshot::SnapshotWriter;
 
     use super::*;
 

@@ -1,4 +1,4 @@
-//! Publishes the status of the node, with what only the shell knows.
+//! Publishes the status of the node, with what the core does not know.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{Epoch, HostPort, Instant, NodeId, Now, Timestamp};
 use kraftd_diagnosis::facts::quorum::Contact;
 use kraftd_diagnosis::health;
-use kraftd_shell::client::{PeerStatus, Peers};
-use kraftd_shell::net::Tls;
-use kraftd_shell::server::refusals::refusals;
+use kraftd_network::client::{PeerStatus, Peers};
+use kraftd_network::server::refusals::refusals;
+use kraftd_security::transport::Tls;
 
 use super::clock::milliseconds;
-use crate::observer::source::live::Live;
-use crate::observer::tree::Provenance;
+use crate::inspection::source::live::Live;
+use crate::inspection::tree::Provenance;
 
 /// The time between two statuses, in milliseconds.
 const PERIOD_MS: u64 = 250;
@@ -254,7 +254,7 @@ mod tests {
 
     use kraftd_core::raft::Peer;
     use kraftd_core::types::Offset;
-    use kraftd_shell::client::PeerSettings;
+    use kraftd_network::client::PeerSettings;
     use tokio::net::TcpSocket;
     use tokio::runtime::Handle;
     use tokio::task::yield_now;

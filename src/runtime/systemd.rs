@@ -9,7 +9,7 @@ use kraftd_core::node::Status;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// The interval between two notifications. It is enough for a `WatchdogSec` of 2 or more.
 const PERIOD: Duration = Duration::from_millis(500);

@@ -8,9 +8,9 @@ use std::path::Path;
 use anyhow::bail;
 use kraftd_core::keys::ACCEPT_UNKNOWN_FIELDS;
 use kraftd_core::types::Offset;
-use kraftd_shell::storage::directory::PARTITION_DIR;
-use kraftd_shell::storage::formats::vote_file::VOTE_FILE;
-use kraftd_shell::storage::reader::{Source, Target};
+use kraftd_storage::directory::PARTITION_DIR;
+use kraftd_storage::formats::vote_file::VOTE_FILE;
+use kraftd_storage::reader::{Source, Target};
 
 /// Checks the log of a directory on which kraftd has never started. This must precede the opening
 /// of the directory, which marks it as started.
@@ -77,7 +77,7 @@ fn first_with_unknown_fields(partition: &Path) -> Option<ForeignRecord> {
 mod tests {
     use kraftd_core::records::{Record, TopicRecord};
     use kraftd_core::types::{Epoch, OffsetAndEpoch, Timestamp};
-    use kraftd_shell::storage::snapshot::SnapshotWriter;
+    use kraftd_storage::snapshot::SnapshotWriter;
 
     use super::*;
 

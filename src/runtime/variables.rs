@@ -9,7 +9,7 @@ use anyhow::bail;
 use kraftd_core::raft::RecoveryOptions;
 use kraftd_core::types::time::iso_time;
 use kraftd_core::types::{Epoch, Now, Offset, Timestamp, quote};
-use kraftd_shell::storage::StorageFault;
+use kraftd_storage::StorageFault;
 
 const ACCEPT_LOST_LOG: &str = "KRAFTD_ACCEPT_LOST_LOG";
 const RESTORED: &str = "KRAFTD_RESTORED";

@@ -12,13 +12,13 @@ use kraftd_diagnosis::checks::quorum;
 use kraftd_diagnosis::facts::node::{VoterQueryResult, leadership};
 use kraftd_diagnosis::facts::voter::VoterFacts;
 use kraftd_diagnosis::health;
-use kraftd_shell::client::{PeerSettings, catch_panic};
+use kraftd_network::client::{PeerSettings, catch_panic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::status::{Probed, is_late};
-use crate::observer::clients::quorum::view;
-use crate::observer::source::live::Live;
+use crate::inspection::clients::quorum::view;
+use crate::inspection::source::live::Live;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The interval between two queries of a voter while something is wrong.

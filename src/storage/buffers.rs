@@ -18,7 +18,7 @@ thread_local! {
 
 /// Call this on the thread that has filled `buffer`. A later call frees it there, once all other
 /// references are gone.
-pub(crate) fn free_here(buffer: &Bytes) {
+pub fn free_here(buffer: &Bytes) {
     LENT.with_borrow_mut(|lent| {
         lent.retain(|earlier| !earlier.is_unique());
         if buffer.len() >= LARGE_BYTES {

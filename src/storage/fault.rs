@@ -33,7 +33,7 @@ pub struct StorageFault {
     /// What went wrong: the first part of the message.
     pub what: String,
     /// The punctuation that ends `what` in the message, and separates it from `help`.
-    pub(super) punctuation: &'static str,
+    pub(crate) punctuation: &'static str,
     /// What to do: the last part of the message, if it can be shown separately.
     pub help: Option<String>,
     /// Whether the message offers `--accept-lost-log` as a fix.
@@ -84,7 +84,7 @@ impl StorageFault {
         let help = match error.kind() {
             Kind::PermissionDenied => &format!(
                 "{}: grant this user access (chown, chmod), or run kraftd as the owner.",
-                crate::config::access::explain(path)
+                kraftd_config::access::explain(path)
             ),
             Kind::ReadOnlyFilesystem => "mount the file system read-write.",
             Kind::StorageFull | Kind::QuotaExceeded => "free space on that disk.",
@@ -132,10 +132,8 @@ mod tests {
 
     #[test]
     fn error_stays_short_whatever_the_file_contains() {
-        use crate::storage::formats::quorum_state;
-        use crate::storage::formats::{
-            commit_file, epoch_checkpoint, meta_properties, partition_metadata,
-        };
+        use crate::formats::quorum_state;
+        use crate::formats::{commit_file, epoch_checkpoint, meta_properties, partition_metadata};
 
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");

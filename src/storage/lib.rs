@@ -126,7 +126,11 @@
 //! | the state files must agree with the log | `verify/files.rs` | `check` |
 //! | an unfinished recovery is reported | `verify/mod.rs` | `add_recorded_loss` |
 
+// `println!` panics if stdout is closed or full; only `cli` prints, and handles these errors.
+#![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
+
 pub mod backup;
+pub mod buffers;
 pub mod copy;
 pub mod directory;
 pub mod fault;

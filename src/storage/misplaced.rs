@@ -14,7 +14,7 @@ use super::named::NamedPath;
 /// `kraftd recover` has its log directories on the second level.
 const SEARCH_DEPTH_MAX: usize = 2;
 
-pub(super) fn is_formatted(dir: &Path) -> bool {
+pub(crate) fn is_formatted(dir: &Path) -> bool {
     fs::exists(&dir.join(META_PROPERTIES_FILE))
 }
 

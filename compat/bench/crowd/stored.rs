@@ -8,9 +8,9 @@ use foldhash::HashSet;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::{Record, RegisterBrokerRecord, VersionedRecord};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Uuid};
-use kraftd_shell::storage::directory::PARTITION_DIR;
-use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use kraftd_shell::storage::snapshot::{self, SnapshotFile};
+use kraftd_storage::directory::PARTITION_DIR;
+use kraftd_storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_storage::snapshot::{self, SnapshotFile};
 
 /// Partitions, by topic id and index.
 pub(crate) type Partitions = HashSet<(Uuid, i32)>;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use kafka_protocol::messages::MetadataRequest;
 use kraftd::runtime::{Client, ClientConfig, ClientOptions};
+use kraftd_config::HostPort;
+use kraftd_config::client::{BootstrapAddresses, PeerKind};
 use kraftd_core::types::log_end::{LogEnds, QueriedPartition};
 use kraftd_core::types::{NodeId, PartitionId};
-use kraftd_shell::client::brokers::{BrokerClient, Recipient};
-use kraftd_shell::client::peer::PeerSettings;
-use kraftd_shell::config::HostPort;
-use kraftd_shell::config::client::{BootstrapAddresses, PeerKind};
+use kraftd_network::client::brokers::{BrokerClient, Recipient};
+use kraftd_network::client::peer::PeerSettings;
 
 use crate::harness::{CLUSTER_ID, call, connect, until};
 

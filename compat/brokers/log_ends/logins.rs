@@ -3,7 +3,7 @@
 use std::fs;
 
 use kraftd_core::types::log_end::{NoLogEnd, QueryFailure};
-use kraftd_shell::client::peer::Connection;
+use kraftd_network::client::peer::Connection;
 
 use super::client::{TIMEOUT, query, until_led, with_client};
 use crate::harness::{

@@ -8,7 +8,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use kraftd::observer::source::past::{self, At};
+use kraftd::inspection::source::past::{self, At};
 use kraftd_core::image::{Image, configs};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{
@@ -17,8 +17,8 @@ use kraftd_core::records::{
 };
 use kraftd_core::types::features::MetadataVersion;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, SplitMix, Timestamp, Uuid};
-use kraftd_shell::storage::snapshot::{self, SnapshotFile, SnapshotWriter};
-use kraftd_shell::storage::{directory, listing};
+use kraftd_storage::snapshot::{self, SnapshotFile, SnapshotWriter};
+use kraftd_storage::{directory, listing};
 
 use crate::cluster::{self, FIRST_BROKER, config, user};
 

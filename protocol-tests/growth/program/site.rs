@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kraftd::observer::source::past::Start;
+use kraftd::inspection::source::past::Start;
 use tempfile::TempDir;
 use wait4::{ResUse, Wait4 as _};
 

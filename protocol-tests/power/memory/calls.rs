@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kraftd_core::types::{SplitMix, Uuid};
-use kraftd_shell::storage::fs::{FileSystem, Handle, Metadata, Mode, Space, SyncCallSite};
+use kraftd_storage::fs::{FileSystem, Handle, Metadata, Mode, Space, SyncCallSite};
 
 use super::inode::{Content, Inode, Link, Names};
 use super::tree::Tree;

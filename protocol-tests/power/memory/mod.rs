@@ -14,9 +14,9 @@ use kraftd_core::disk::control::to_wire;
 use kraftd_core::raft::ControlRecord;
 use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{ReplicaKey, SplitMix, Timestamp};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::format::FirstSnapshot;
-use kraftd_shell::storage::fs::{self, FileSystem as _, Mode, MountGuard, SyncCallSite};
+use kraftd_storage::MetaProperties;
+use kraftd_storage::format::FirstSnapshot;
+use kraftd_storage::fs::{self, FileSystem as _, Mode, MountGuard, SyncCallSite};
 
 use self::calls::Shared;
 use self::inode::{Content, Inode};
@@ -256,6 +256,6 @@ pub(crate) fn format(
         control_records: &Vec::from_iter(control.iter().map(to_wire)),
         records: bootstrap,
     };
-    kraftd_shell::storage::format::write(root, &identity, Some(snapshot)).expect("a working disk");
+    kraftd_storage::format::write(root, &identity, Some(snapshot)).expect("a working disk");
     memory.write_back();
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kraftd_core::types::SplitMix;
-use kraftd_shell::storage::fs::{Kind, Metadata, Space};
+use kraftd_storage::fs::{Kind, Metadata, Space};
 
 use super::inode::{Content, Inode, Luck, Names};
 

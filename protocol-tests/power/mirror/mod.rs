@@ -5,13 +5,13 @@ mod source;
 
 use std::path::Path;
 
-use kraftd::observer::source::follower::{LogFollower, Read};
-use kraftd::observer::source::past::{self, At};
+use kraftd::inspection::source::follower::{LogFollower, Read};
+use kraftd::inspection::source::past::{self, At};
 use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::node::RetentionRules;
 use kraftd_core::types::{Now, SplitMix};
-use kraftd_shell::storage::fs::SyncCallSite;
+use kraftd_storage::fs::SyncCallSite;
 
 use self::source::{Node, SOURCE};
 use super::download;

@@ -7,7 +7,7 @@ use kraftd_core::image::Image;
 use kraftd_core::records::batch::{Batch, BatchBuilder};
 use kraftd_core::records::{ConfigRecord, Record, VersionedRecord};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, SplitMix, Timestamp};
-use kraftd_shell::storage::snapshot::{self, SnapshotWriter};
+use kraftd_storage::snapshot::{self, SnapshotWriter};
 
 use crate::power::memory::Memory;
 

@@ -9,9 +9,9 @@ use std::path::Path;
 use kraftd_core::image::Image;
 use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::{OffsetAndEpoch, Timestamp, Uuid, majority};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
-use kraftd_shell::storage::formats::origin_file;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
+use kraftd_storage::formats::origin_file;
 
 use super::voters::Voters;
 use crate::chance::pick;
@@ -194,7 +194,7 @@ impl Voters {
         let identity = MetaProperties::new(CLUSTER.to_owned(), host.key.id, host.key.directory);
         let memory = Memory::new();
         let mounted = memory.mount();
-        kraftd_shell::storage::fs::create_dir_all(&partition()).expect("a working disk");
+        kraftd_storage::fs::create_dir_all(&partition()).expect("a working disk");
         let written = content.write_files(Path::new(ROOT), &identity);
         written.expect("a working disk");
         memory.write_back();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd::observer::history::feed::{Event, Feed};
+use kraftd::inspection::history::feed::{Event, Feed};
 use kraftd_core::node::Answer;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::SplitMix;

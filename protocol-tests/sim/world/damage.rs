@@ -5,7 +5,7 @@
 
 use kraftd_core::raft::{Loss, RecoveryOptions};
 use kraftd_core::types::OffsetAndEpoch;
-use kraftd_shell::storage::snapshot;
+use kraftd_storage::snapshot;
 
 use super::rot::Rot;
 use super::{Event, World};

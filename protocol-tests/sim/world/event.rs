@@ -6,7 +6,7 @@ use kraftd_core::node::{Answer, PeerAnswer};
 use kraftd_core::raft::{CallFault, PeerName, Request};
 use kraftd_core::types::log_end::LogQuery;
 use kraftd_core::types::{CallId, OffsetAndEpoch};
-use kraftd_shell::storage::store::JobKind;
+use kraftd_storage::store::JobKind;
 
 use super::link::{Call, Caller, SentRequest};
 use crate::brokers::answers::Answered;

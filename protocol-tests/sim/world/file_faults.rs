@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::raft::Loss;
 use kraftd_core::types::{Offset, OffsetAndEpoch, SplitMix};
-use kraftd_shell::storage::snapshot;
+use kraftd_storage::snapshot;
 
 use super::own_draws::FileFaults;
 use super::rot::segments;

@@ -7,7 +7,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{BrokerId, DeleteTopicsRequest, TopicName, UnregisterBrokerRequest};
 use kraftd_core::controller::Request;
 use kraftd_core::raft::Raft;
-use kraftd_shell::storage::store::JobKind;
+use kraftd_storage::store::JobKind;
 
 use super::link::{Call, Caller};
 use super::long_work::{Interruption, Work};

@@ -4,7 +4,7 @@
 use kraftd_core::controller::Request;
 use kraftd_core::node;
 use kraftd_core::types::{Epoch, Instant};
-use kraftd_shell::storage::store::JobKind;
+use kraftd_storage::store::JobKind;
 
 use super::World;
 use crate::process::Process;

@@ -6,9 +6,9 @@ use kraftd_core::image::Image;
 use kraftd_core::node;
 use kraftd_core::raft::Loss;
 use kraftd_core::types::{NodeId, Offset};
-use kraftd_shell::storage::StorageFault;
-use kraftd_shell::storage::directory::OpenedDirectories;
-use kraftd_shell::storage::store::Store;
+use kraftd_storage::StorageFault;
+use kraftd_storage::directory::OpenedDirectories;
+use kraftd_storage::store::Store;
 
 use super::long_work::Interruption;
 use super::{Event, World};

@@ -6,7 +6,7 @@ use kraftd_core::disk::{Command, Completion, ReceiveError, SnapshotOrder, Snapsh
 use kraftd_core::node;
 use kraftd_core::raft::Loss;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
-use kraftd_shell::storage::store::JobKind;
+use kraftd_storage::store::JobKind;
 
 use super::long_work::Interruption;
 use super::{Event, World};

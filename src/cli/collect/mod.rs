@@ -18,8 +18,8 @@ use kraftd_diagnosis::context::HANDOVER_MS;
 use kraftd_diagnosis::facts::source::{NamedSource, Source, SourceKind};
 use kraftd_diagnosis::facts::voter::Answer;
 use kraftd_diagnosis::{Check, ClusterFacts, Finding};
-use kraftd_shell::net::wall_clock;
-use kraftd_shell::storage::strays;
+use kraftd_security::transport::wall_clock;
+use kraftd_storage::strays;
 
 use self::proof::Reports;
 pub(super) use self::proof::{now, sleep};
@@ -30,8 +30,8 @@ use super::past::Past;
 use super::path::volume_of_log_directory;
 use super::remote::{self, Remote};
 use super::report;
-use crate::observer::history::client_events::ChangeLog;
-use crate::observer::source::observation::{Metadata, Observation};
+use crate::inspection::history::client_events::ChangeLog;
+use crate::inspection::source::observation::{Metadata, Observation};
 
 /// The interval between two queries of a quorum that is electing a leader.
 const ELECTION_POLL: Duration = Duration::from_millis(200);

@@ -5,7 +5,7 @@ use kraftd_diagnosis::facts::voter::Answer;
 
 use crate::cli::network::Network;
 use crate::cli::remote::Remote;
-use crate::observer::clients::client_view::{ClientView, Depth};
+use crate::inspection::clients::client_view::{ClientView, Depth};
 use crate::runtime::Client;
 
 /// A client of the brokers, with the metadata that they have reported. A command that retries keeps

@@ -13,14 +13,14 @@ use kraftd_diagnosis::facts::broker::{BrokerFacts, BrokerRun, Brokers, MEASURING
 use kraftd_diagnosis::facts::meter::job::{MeterOptions, Pace};
 use kraftd_diagnosis::facts::meter::{MeasuringWait, Meter};
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
-use kraftd_shell::client::brokers::{Pool, Rounds, probe_listeners};
+use kraftd_network::client::brokers::{Pool, Rounds, probe_listeners};
 use tokio::time::Instant;
 
 use crate::cli::remote::Remote;
 use crate::cli::{network, report};
-use crate::observer::clients::quorum::listed_addresses;
-use crate::observer::clients::replica_logs::Listener;
-use crate::observer::source::observation::Observation;
+use crate::inspection::clients::quorum::listed_addresses;
+use crate::inspection::clients::replica_logs::Listener;
+use crate::inspection::source::observation::Observation;
 use crate::runtime::{Client, Measurement};
 
 /// The number of partitions in the sample. Blocked producers leave a gap in few partitions, so it

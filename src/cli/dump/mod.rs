@@ -19,7 +19,7 @@ use std::process::ExitCode;
 
 use kraftd_common::Failure;
 use kraftd_core::records::batch::Batch;
-use kraftd_shell::storage::reader::{DamageKind, Item, MetadataFile, Source};
+use kraftd_storage::reader::{DamageKind, Item, MetadataFile, Source};
 
 pub(super) use self::args::DumpArgs;
 use self::print::Printer;
@@ -28,7 +28,7 @@ use self::select::Selection;
 use super::progress::Progress;
 use super::remote::Remote;
 use super::report;
-use crate::observer::source::origin::Origin;
+use crate::inspection::source::origin::Origin;
 
 /// The exit code of `--verify` with findings.
 const FOUND: u8 = 2;

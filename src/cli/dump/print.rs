@@ -7,13 +7,13 @@ use kraftd_core::records::text::text;
 use kraftd_core::records::wire::Reader;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::{Offset, OneLine};
-use kraftd_shell::storage::reader::{Damage, DamageKind, MetadataFile, Role};
-use kraftd_shell::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
+use kraftd_storage::reader::{Damage, DamageKind, MetadataFile, Role};
+use kraftd_storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use serde_json::{Map, Value, json};
 
 use super::args::DumpArgs;
 use super::read::Read;
-use crate::observer::tree::secrets::is_secret_config;
+use crate::inspection::tree::secrets::is_secret_config;
 
 /// Replaces a secret, as in Kafka's logs.
 const REDACTED: &str = "(redacted)";

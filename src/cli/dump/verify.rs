@@ -6,8 +6,8 @@ use std::path::Path;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::text::text;
 use kraftd_core::types::{OneLine, counted};
-use kraftd_shell::storage::StorageFault;
-use kraftd_shell::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
+use kraftd_storage::StorageFault;
+use kraftd_storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 use serde_json::json;
 
 use super::print::name;

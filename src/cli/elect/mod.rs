@@ -10,14 +10,14 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use kraftd_common::{Failure, FailureKind};
+use kraftd_config::HostPort;
 use kraftd_core::image::Image;
 use kraftd_core::types::{ErrorCode, NodeId, PartitionId};
 use kraftd_diagnosis::elect::{
     self, Admin, Options, PartitionElection, Refusals, Reorder, Report, RestoreResult,
 };
 use kraftd_diagnosis::{ClusterFacts, Counts, MinIsrDefaults, PartitionName, Scope, Subject};
-use kraftd_shell::client::peer::{Changes, Connection};
-use kraftd_shell::config::HostPort;
+use kraftd_network::client::peer::{Changes, Connection};
 
 use self::saved::Saved;
 use super::addresses::FetchArgs;
@@ -26,7 +26,7 @@ use super::past::Past;
 use super::remote::{self, Remote};
 use super::terminal::Text;
 use super::{path, report, timeout};
-use crate::observer::clients::replica_logs::{self, Listener};
+use crate::inspection::clients::replica_logs::{self, Listener};
 use crate::runtime::{Client, ClientOptions};
 
 /// The keys of `--json`, for `kraftd help json`.

@@ -8,7 +8,7 @@ use kraftd_core::types::ids::{base64url, parse_base64url};
 use kraftd_core::types::quote;
 use kraftd_diagnosis::PartitionName;
 use kraftd_diagnosis::elect::Reorder;
-use kraftd_shell::storage::fs::atomic;
+use kraftd_storage::fs::atomic;
 use serde_json::{Value, json};
 
 const FORMAT: &str = "kraftd-elect";

@@ -5,10 +5,10 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use kraftd_config::client::{BootstrapAddresses, ClientConfigError, PeerKind};
+use kraftd_config::{Finding, InvalidConfig, Line, PropertyOrigin, keys};
 use kraftd_core::types::edit_distance;
 use kraftd_diagnosis::acceptance::{self, Acceptance};
-use kraftd_shell::config::client::{BootstrapAddresses, ClientConfigError, PeerKind};
-use kraftd_shell::config::{self, Finding, InvalidConfig, Line, PropertyOrigin, keys};
 use regex::Regex;
 
 use crate::runtime::{Client, ClientConfig, ClientOptions};
@@ -140,7 +140,7 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
         file: name.to_path_buf(),
         mistakes,
     };
-    let lines = config::read_lines(&file).map_err(|error| error.named(name))?;
+    let lines = kraftd_config::read_lines(&file).map_err(|error| error.named(name))?;
     // Report only the first mistake: the lines after it can be the rest of a broken secret.
     let first = lines.iter().find_map(|line| {
         let message = mistake(line, role)?;
@@ -151,7 +151,7 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
         return Err(refuse(vec![first]).into());
     }
 
-    let servers = config::read_texts(Some(&file), &[]).ok();
+    let servers = kraftd_config::read_texts(Some(&file), &[]).ok();
     let servers = servers.and_then(|(mut texts, _)| texts.remove(role.key));
     let servers = servers.map(|text| text.trim().to_owned());
     try_client(&file, &lines, role, servers.as_deref()).map_err(|error| {

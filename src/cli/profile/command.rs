@@ -8,14 +8,14 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args, Subcommand};
-use kraftd_shell::config::client::BootstrapAddresses;
-use kraftd_shell::config::{self, PropertyOrigin};
+use kraftd_config::PropertyOrigin;
+use kraftd_config::client::BootstrapAddresses;
 
 use super::check::{BROKERS, CONTROLLERS, Role};
 use super::{CURRENT, Profiles, renewal};
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
-use crate::observer::tree::text::one_line;
+use crate::inspection::tree::text::one_line;
 
 const VARIABLES: [&str; 5] = [
     "KRAFTD_PROFILE",
@@ -156,7 +156,7 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
     let mut text = String::new();
     for side in profile.controllers.iter().chain(&profile.brokers) {
         text += &format!("# {}\n", side.file.display());
-        for line in config::read_lines(&side.file)? {
+        for line in kraftd_config::read_lines(&side.file)? {
             if !line.has_public_name {
                 let number = line.number;
                 text += &format!("# line {number} is hidden: it may contain a secret\n");
@@ -260,7 +260,7 @@ fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> anyhow::
     let mut bytes = Vec::new();
     if let Some(source) = source {
         let is_address = |key: &str| [CONTROLLERS.key, BROKERS.key].contains(&key);
-        bytes = config::without_keys(source, is_address)?;
+        bytes = kraftd_config::without_keys(source, is_address)?;
         // An empty line ends a value whose last line has a backslash.
         bytes.extend(b"\n\n");
     }

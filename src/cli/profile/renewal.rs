@@ -125,6 +125,6 @@ mod tests {
         let copy = dir.path().join("copy");
         std::fs::write(&copy, comment(&original).unwrap()).unwrap();
         assert_eq!(recorded_original(&copy).as_deref(), original.to_str());
-        assert!(kraftd_shell::config::read_lines(&copy).unwrap().is_empty());
+        assert!(kraftd_config::read_lines(&copy).unwrap().is_empty());
     }
 }

@@ -14,7 +14,7 @@ use kraftd_diagnosis::{Check, Finding};
 use serde_json::{Value, json};
 
 use crate::cli::terminal::Text;
-use crate::observer::tree::iso_time;
+use crate::inspection::tree::iso_time;
 use crate::runtime::observer::Observer;
 
 /// Heading and JSON key of each column.

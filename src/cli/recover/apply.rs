@@ -8,18 +8,18 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use kraftd_config::HostPort;
+use kraftd_config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
 use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, OneLine};
-use kraftd_shell::config::HostPort;
-use kraftd_shell::config::moved::{AUTHORIZER, NodeFile, ROLES, SERVERS, VOTERS};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::files::Owner;
-use kraftd_shell::storage::backup::replace::Replacement;
-use kraftd_shell::storage::backup::staged::NewConfigFile;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::LogOrigin;
-use kraftd_shell::storage::fs::lock;
-use kraftd_shell::storage::listing::PARTITION_DIR;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::files::Owner;
+use kraftd_storage::backup::replace::Replacement;
+use kraftd_storage::backup::staged::NewConfigFile;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::formats::origin_file::LogOrigin;
+use kraftd_storage::fs::lock;
+use kraftd_storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
 
 use super::folder::{Folder, is_log_untouched};
@@ -27,8 +27,8 @@ use super::risks::{self, Risk};
 use super::running::{NewQuorum, RunningNodeSearch};
 use super::{drill, ports};
 use crate::cli::{past, path, report, timeout, verified};
-use crate::observer::source::origin::Origin;
-use crate::observer::source::past::Past;
+use crate::inspection::source::origin::Origin;
+use crate::inspection::source::past::Past;
 use crate::runtime::check_authorizer;
 
 /// Arguments of `apply`.

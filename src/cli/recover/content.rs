@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use kraftd_common::drill::is_drill_id;
 use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, Timestamp};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::{NewLogDirectory, Quorum};
-use kraftd_shell::storage::formats::origin_file::LogOrigin;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
+use kraftd_storage::formats::origin_file::LogOrigin;
 
 use super::drill;
 use crate::cli::{past, verified};
-use crate::observer::history::change::Change;
-use crate::observer::history::diff::Changes;
-use crate::observer::source::past::Past;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::diff::Changes;
+use crate::inspection::source::past::Past;
 
 /// The plan of a recovery or a move. It is complete before anything is written.
 pub(crate) struct NewQuorumPlan {

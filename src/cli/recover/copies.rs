@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use kraftd_core::types::format::{form, list};
 use kraftd_core::types::{Offset, PortState, ReplicaKey, majority};
-use kraftd_shell::client::brokers::port_states;
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::fs::lock;
-use kraftd_shell::storage::listing::Location;
+use kraftd_network::client::brokers::port_states;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::fs::lock;
+use kraftd_storage::listing::Location;
 
 use super::content::{NewQuorumPlan, recency, voter_ids};
 use super::ports;
 use crate::cli::{network, past, report};
-use crate::observer::source::origin::Origin;
-use crate::observer::tree::iso_time;
+use crate::inspection::source::origin::Origin;
+use crate::inspection::tree::iso_time;
 
 /// One of the log directories that the user has passed to `kraftd move`.
 pub(super) struct LogCopy<'a> {

@@ -7,18 +7,18 @@ use std::path::Path;
 
 use anyhow::bail;
 use kraftd_common::drill::is_drill_id;
+use kraftd_config::moved::{NodeFile, VOTERS};
 use kraftd_core::image::{Image, configs};
 use kraftd_core::raft::VoterNode;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::NodeId;
-use kraftd_shell::config::moved::{NodeFile, VOTERS};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::Quorum;
-use kraftd_shell::storage::directory::random_id;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::listing::PARTITION_DIR;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::rebuild::Quorum;
+use kraftd_storage::directory::random_id;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::listing::PARTITION_DIR;
 
-use crate::observer::source::past::Past;
+use crate::inspection::source::past::Past;
 
 /// The advice for an operator who may only want to test a backup, and must not stop the cluster.
 pub(super) const DRILL_ADVICE: &str = "To only test a backup, leave the cluster running, and use \

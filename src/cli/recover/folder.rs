@@ -5,21 +5,21 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use kraftd_common::drill::is_drill_id;
+use kraftd_config::moved::NodeFile;
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::{NodeId, OffsetAndEpoch, ReplicaKey};
-use kraftd_shell::config::moved::NodeFile;
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::Quorum;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::origin_file::LogOrigin;
-use kraftd_shell::storage::listing::PARTITION_DIR;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::rebuild::Quorum;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::formats::origin_file::LogOrigin;
+use kraftd_storage::listing::PARTITION_DIR;
 
 use super::content::{counts_as_loss, last_record_position};
 use crate::cli::{past, verified};
-use crate::observer::history::change::Change;
-use crate::observer::source::origin::Origin;
-use crate::observer::source::past::{At, Past, Target};
-use crate::observer::tree::iso_time;
+use crate::inspection::history::change::Change;
+use crate::inspection::source::origin::Origin;
+use crate::inspection::source::past::{At, Past, Target};
+use crate::inspection::tree::iso_time;
 
 /// The name of the node's new config file in its folder.
 pub(super) const CONFIG_FILE_NAME: &str = "server.properties";

@@ -10,9 +10,9 @@ use kraftd_core::types::OneLine;
 use kraftd_core::types::format::{count, form};
 
 use super::content::counts_as_loss;
-use crate::observer::history::causes::{Sentence, Subject};
-use crate::observer::history::change::{Change, ConfigKind};
-use crate::observer::history::diff::Changes;
+use crate::inspection::history::causes::{Sentence, Subject};
+use crate::inspection::history::change::{Change, ConfigKind};
+use crate::inspection::history::diff::Changes;
 
 /// The changes that a new log lacks, sorted by how much they matter to an operator.
 #[derive(Default)]

@@ -26,7 +26,7 @@ use clap::Args;
 use self::plan::{RecoveryRequest, plan_new_quorum};
 use self::target::{check_target, fill_target};
 use super::{path, report};
-use crate::observer::source::origin::Origin;
+use crate::inspection::source::origin::Origin;
 
 /// Arguments of `recover`.
 #[derive(Debug, Args)]

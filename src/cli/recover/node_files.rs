@@ -5,18 +5,16 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow, bail};
+use kraftd_config::Finding;
+use kraftd_config::moved::{self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target};
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, OneLine};
-use kraftd_shell::config::Finding;
-use kraftd_shell::config::moved::{
-    self, AUTHORIZER, Checked, Derived, Files, NodeFile, Override, Target,
-};
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::files::{copy_log, create_private_dirs, write_private};
-use kraftd_shell::storage::backup::rebuild::Quorum;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::listing::PARTITION_DIR;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::files::{copy_log, create_private_dirs, write_private};
+use kraftd_storage::backup::rebuild::Quorum;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::listing::PARTITION_DIR;
 
 use super::content::{NewQuorumPlan, voter_ids};
 use super::copies::LogCopy;

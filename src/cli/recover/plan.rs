@@ -6,22 +6,22 @@ use anyhow::bail;
 use kraftd_common::drill::drill_id;
 use kraftd_core::image::gap::EpochBump;
 use kraftd_core::types::OffsetAndEpoch;
-use kraftd_shell::net::wall_clock;
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::backup::rebuild::Quorum;
-use kraftd_shell::storage::directory::random_id;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::fs::lock;
-use kraftd_shell::storage::listing::Location;
-use kraftd_shell::storage::named::NamedPath;
+use kraftd_security::transport::wall_clock;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::backup::rebuild::Quorum;
+use kraftd_storage::directory::random_id;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::fs::lock;
+use kraftd_storage::listing::Location;
+use kraftd_storage::named::NamedPath;
 
 use super::content::{NewQuorumPlan, recency};
 use super::drill;
 use super::voters::VoterArgs;
 use crate::cli::past::{self, Past};
 use crate::cli::{report, verified};
-use crate::observer::source::origin::Origin;
-use crate::observer::tree::iso_time;
+use crate::inspection::source::origin::Origin;
+use crate::inspection::tree::iso_time;
 
 /// The arguments of a recovery. `kraftd move` fills them in too.
 pub(super) struct RecoveryRequest<'a> {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kraftd_config::moved::{NodeFile, SERVERS};
+use kraftd_config::voters::parse_servers;
+use kraftd_config::{HostPort, SecurityProtocol};
 use kraftd_core::image::{Endpoint, Image};
 use kraftd_core::keys::split_list;
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::NodeId;
-use kraftd_shell::config::moved::{NodeFile, SERVERS};
-use kraftd_shell::config::voters::parse_servers;
-use kraftd_shell::config::{HostPort, SecurityProtocol};
 
 /// An address at which a node listens, with the node's id.
 pub(super) type NodeAddress = (NodeId, HostPort);

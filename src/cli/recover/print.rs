@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
+use kraftd_config::HostPort;
+use kraftd_config::moved::{SERVERS, VOTERS};
 use kraftd_core::raft::VoterNode;
 use kraftd_core::types::format::{self, form};
 use kraftd_core::types::shell::word;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, OneLine};
-use kraftd_shell::config::HostPort;
-use kraftd_shell::config::moved::{SERVERS, VOTERS};
-use kraftd_shell::storage::backup::rebuild::Quorum;
+use kraftd_storage::backup::rebuild::Quorum;
 use serde_json::json;
 
 use super::content::{NewQuorumPlan, voter_ids};
 use super::drill::DRILL_ADVICE;
 use super::losses::Losses;
 use crate::cli::verified;
-use crate::observer::tree::iso_time;
+use crate::inspection::tree::iso_time;
 
 fn address(voter: &VoterNode) -> Option<String> {
     let (_, host, port) = voter.endpoints.first().cloned()?;

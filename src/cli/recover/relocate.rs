@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
+use kraftd_config::moved::{Files, Override};
 use kraftd_core::types::format::list;
-use kraftd_shell::config::moved::{Files, Override};
 
 use super::content::NewQuorumPlan;
 use super::copies::{self, LogCopy};
@@ -17,7 +17,7 @@ use super::print::{START_NODES_INSTRUCTION, print_fact, print_steps};
 use super::target::{check_target, fill_target};
 use super::voters::VoterArgs;
 use crate::cli::{path, report, timeout};
-use crate::observer::tree::iso_time;
+use crate::inspection::tree::iso_time;
 
 /// Arguments of `move`.
 #[derive(Debug, Args)]

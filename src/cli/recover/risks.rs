@@ -9,9 +9,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use kraftd_config::HostPort;
 use kraftd_core::types::format::{form, list};
 use kraftd_core::types::{NodeId, OneLine};
-use kraftd_shell::config::HostPort;
 
 use super::drill::DRILL_ADVICE;
 use crate::cli::report;

@@ -8,16 +8,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
+use kraftd_config::client::{BootstrapAddresses, ClientConfig, ClientOptions, PeerKind};
+use kraftd_config::moved::NodeFile;
+use kraftd_config::{HostPort, SecurityProtocol};
 use kraftd_core::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER};
 use kraftd_core::raft::{FetchResponse, LocalStatus, RaftError};
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, PortState};
-use kraftd_shell::client::Outgoing;
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::port_states;
-use kraftd_shell::client::peer::Connection;
-use kraftd_shell::config::client::{BootstrapAddresses, ClientConfig, ClientOptions, PeerKind};
-use kraftd_shell::config::moved::NodeFile;
-use kraftd_shell::config::{HostPort, SecurityProtocol};
+use kraftd_network::client::Outgoing;
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::brokers::port_states;
+use kraftd_network::client::peer::Connection;
 use tokio::task::JoinSet;
 
 use super::ports::{BrokerPort, NodeAddress};
@@ -293,7 +293,7 @@ fn load_credentials(config: ClientConfig, network: &Network) -> anyhow::Result<P
     #[cfg(feature = "gssapi")]
     {
         let scopes = std::slice::from_ref(&config.security);
-        let variables = kraftd_shell::auth::gssapi::environment_of(scopes);
+        let variables = kraftd_security::auth::gssapi::environment_of(scopes);
         crate::cli::configuration::restart_with_keytab(variables);
     }
 

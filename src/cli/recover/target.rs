@@ -6,9 +6,9 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
-use kraftd_shell::storage::backup::files::create_private_dirs;
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::fs::atomic;
+use kraftd_storage::backup::files::create_private_dirs;
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::fs::atomic;
 
 /// The subdirectory that has the files until all are written and verified. It is inside the target,
 /// because the target may be a mount point, or the only place where the user can write.

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use kraftd_config::HostPort;
+use kraftd_config::voters::parse_servers;
 use kraftd_core::raft::VoterNode;
 use kraftd_core::raft::endpoint_address;
 use kraftd_core::types::NodeId;
-use kraftd_shell::config::HostPort;
-use kraftd_shell::config::voters::parse_servers;
-use kraftd_shell::storage::backup::rebuild::Quorum;
-use kraftd_shell::storage::directory::random_id;
+use kraftd_storage::backup::rebuild::Quorum;
+use kraftd_storage::directory::random_id;
 
 /// A node id from the command line, with the node's address if that changes.
 type VoterEntry = (NodeId, Option<HostPort>);

@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{anyhow, bail};
+use kraftd_config::access::explain;
+use kraftd_config::{Config, Role};
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::format::list;
 use kraftd_core::types::ids::{base64url, is_reserved};
 use kraftd_core::types::{MetadataVersion, NodeId, Uuid};
-use kraftd_shell::config::access::explain;
-use kraftd_shell::config::{Config, Role};
-use kraftd_shell::net::wall_clock;
-use kraftd_shell::storage::directory::{PARTITION_DIR, random_id};
-use kraftd_shell::storage::fault::StorageFault;
-use kraftd_shell::storage::format::{self, FirstSnapshot};
-use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use kraftd_shell::storage::recovery::presence;
+use kraftd_security::transport::wall_clock;
+use kraftd_storage::directory::{PARTITION_DIR, random_id};
+use kraftd_storage::fault::StorageFault;
+use kraftd_storage::format::{self, FirstSnapshot};
+use kraftd_storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_storage::recovery::presence;
 use rustix::fs::{Access, access};
 
 use super::features::Levels;

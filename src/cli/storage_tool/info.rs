@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use kraftd_config::Config;
 use kraftd_core::types::ids::base64url;
-use kraftd_shell::config::Config;
-use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 
 use super::{ConfigArg, report};
 

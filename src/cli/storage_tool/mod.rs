@@ -16,9 +16,9 @@ use clap::Args;
 pub(super) use features::{feature_dependencies, version_mapping};
 pub(super) use format::{format, format_silently};
 pub(super) use info::info;
+use kraftd_config::{Config, Purpose};
 use kraftd_core::types::ids::base64url;
-use kraftd_shell::config::{self, Config, Purpose};
-use kraftd_shell::storage::directory::random_id;
+use kraftd_storage::directory::random_id;
 
 use super::report;
 
@@ -89,7 +89,7 @@ pub(super) struct DependenciesArgs {
 impl ConfigArg {
     /// Loads the settings of directories and the quorum.
     fn load(&self, overrides: &[String]) -> anyhow::Result<Config> {
-        let loaded = config::load_for(Purpose::Storage, &self.file, overrides);
+        let loaded = kraftd_config::load_for(Purpose::Storage, &self.file, overrides);
         let loaded = loaded.map_err(|mut findings| {
             findings.retain(|finding| finding.refuses() || finding.is_about(&self.file));
             let lines = Vec::from_iter(findings.iter().map(ToString::to_string));
@@ -98,7 +98,7 @@ impl ConfigArg {
 
         // A mistake in a path would otherwise create a directory with an unintended name.
         for warning in &loaded.warnings {
-            let is_directory = config::DIRECTORY_KEYS.contains(&warning.key.as_str());
+            let is_directory = kraftd_config::DIRECTORY_KEYS.contains(&warning.key.as_str());
             if (is_directory && warning.value.is_some()) || warning.is_about(&self.file) {
                 report::complain(&format!("Warning: {warning}"));
             }

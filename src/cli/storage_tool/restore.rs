@@ -7,12 +7,12 @@ use std::path::Path;
 
 use kraftd_core::records::ControlRecord;
 use kraftd_core::types::{NodeId, Offset, Uuid};
-use kraftd_shell::storage::directory::PARTITION_DIR;
-use kraftd_shell::storage::fault::Result;
-use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
-use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use kraftd_shell::storage::reader::{Item, Role, Source};
-use kraftd_shell::storage::recovery::presence;
+use kraftd_storage::directory::PARTITION_DIR;
+use kraftd_storage::fault::Result;
+use kraftd_storage::formats::commit_file::{self, COMMIT_FILE};
+use kraftd_storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_storage::reader::{Item, Role, Source};
+use kraftd_storage::recovery::presence;
 
 use super::{FormatArgs, report};
 

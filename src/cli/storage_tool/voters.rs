@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
+use kraftd_config::{Config, own_host};
 use kraftd_core::disk::control::to_wire;
 use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::records;
 use kraftd_core::types::ids::parse_base64url;
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid, java_ip_address, parse_ip_address};
-use kraftd_shell::config::{Config, own_host};
 
 /// A voter of `--initial-controllers`.
 pub(super) struct Voter {

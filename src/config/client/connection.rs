@@ -7,13 +7,13 @@ use kraftd_core::types::quote;
 use super::properties::{
     BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, PROTOCOL, QUORUM_SERVERS, VOTERS, entries, text,
 };
-use crate::config::finding::{Finding, FindingKind, Severity};
-use crate::config::model::{HostPort, SecurityProtocol};
-use crate::config::names::{CONTROLLER_NAMES, PROTOCOL_MAP};
-use crate::config::origin::PropertyOrigin;
-use crate::config::pairs::Pairs;
-use crate::config::scope::PeerKind;
-use crate::config::{listeners, voters};
+use crate::finding::{Finding, FindingKind, Severity};
+use crate::model::{HostPort, SecurityProtocol};
+use crate::names::{CONTROLLER_NAMES, PROTOCOL_MAP};
+use crate::origin::PropertyOrigin;
+use crate::pairs::Pairs;
+use crate::scope::PeerKind;
+use crate::{listeners, voters};
 
 /// Addresses that replace those in the client config.
 #[derive(Clone, Debug)]

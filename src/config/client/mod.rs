@@ -33,7 +33,7 @@ use super::scope::{CONTROLLER_MECHANISM, Scope};
 use super::slips::DIRECTORY_KEYS;
 use super::source::Source;
 use super::values::Values;
-use super::{authorizer, build, jaas, jvm, kafka_3};
+use super::{assembly, authorizer, jaas, jvm, kafka_3};
 
 /// The sources of a client's config.
 #[derive(Default)]
@@ -328,7 +328,7 @@ fn read_shared(all: &Pairs, listener: &str, refusals: &mut Vec<Finding>) -> Conf
         controller_listener_names: names.to_vec(),
         provided: Provided::of(all),
         jaas_file: jaas::File::read(jvm::options()),
-        ..build::config(&values, Facts::default())
+        ..assembly::config(&values, Facts::default())
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kraftd_core::keys::BROKER_CLIENT_CONFIG;
 
-use crate::config::scope::{CLIENT_MECHANISM, CONTROLLER_MECHANISM};
+use crate::scope::{CLIENT_MECHANISM, CONTROLLER_MECHANISM};
 
 /// What has given a command the path of a client config.
 #[derive(Debug)]

@@ -3,11 +3,11 @@
 
 use kraftd_core::keys;
 
-use crate::config::names::{CONTROLLER_NAMES, PROTOCOL_MAP};
-pub(super) use crate::config::names::{SERVERS as QUORUM_SERVERS, VOTERS};
-use crate::config::pairs::Pairs;
-use crate::config::redaction::Redaction;
-use crate::config::scope::CLIENT_MECHANISM;
+use crate::names::{CONTROLLER_NAMES, PROTOCOL_MAP};
+pub(super) use crate::names::{SERVERS as QUORUM_SERVERS, VOTERS};
+use crate::pairs::Pairs;
+use crate::redaction::Redaction;
+use crate::scope::CLIENT_MECHANISM;
 
 pub(super) const BOOTSTRAP_CONTROLLERS: &str = "bootstrap.controllers";
 pub(super) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";

@@ -221,7 +221,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(crate::tests::seeded_config())]
+        #![proptest_config(kraftd_test_support::seeded_config())]
 
         #[test]
         fn quoted_values_are_read_back(value in "[^\r\n]*") {

@@ -8,8 +8,8 @@ use percent_encoding::percent_decode_str;
 
 use super::entry::{Entry, EntryError, check_flag};
 use super::tokens::{Token, Tokens};
-use crate::config::jvm::Options;
-use crate::config::properties::{self, ReadError};
+use crate::jvm::Options;
+use crate::properties::{self, ReadError};
 
 /// The system property that names the file.
 pub const PROPERTY: &str = "java.security.auth.login.config";
@@ -96,7 +96,7 @@ pub struct Section {
 
 impl File {
     /// Reads the file that `options` name.
-    pub(crate) fn read(options: &Options) -> Option<Self> {
+    pub fn read(options: &Options) -> Option<Self> {
         // A second `=` tells Java to read no other file.
         let name = options.property(PROPERTY)?.trim_start_matches('=');
         let path = locate(name, options);
@@ -114,7 +114,7 @@ impl File {
 
     /// The section that applies to `listener`. As in Java, it is `LISTENER.KafkaServer`, or else
     /// `KafkaServer`. A client uses `KafkaClient`.
-    pub(crate) fn section(&self, listener: &str) -> Section {
+    pub fn section(&self, listener: &str) -> Section {
         let names = if self.is_for_client {
             vec![CLIENT.to_owned()]
         } else {

@@ -38,13 +38,13 @@ pub enum SyntaxError {
 
 /// One pattern, compiled for whole texts and for parts of them.
 #[derive(Clone, Debug)]
-pub(crate) struct Pattern {
-    pub(crate) whole: Regex,
-    pub(crate) part: Regex,
+pub struct Pattern {
+    pub whole: Regex,
+    pub part: Regex,
 }
 
 impl Pattern {
-    pub(crate) fn new(pattern: &str) -> Result<Self, SyntaxError> {
+    pub fn new(pattern: &str) -> Result<Self, SyntaxError> {
         let translated = translate(pattern)?;
         let compile = |text: &str| Regex::new(text).map_err(|_| SyntaxError::Compile);
         Ok(Self {
@@ -55,7 +55,7 @@ impl Pattern {
 
     /// Replaces the first `limit` matches in `text`. As in Java, an empty match may directly follow
     /// another match.
-    pub(crate) fn replace(&self, text: &str, limit: usize, replacement: &Replacement) -> String {
+    pub fn replace(&self, text: &str, limit: usize, replacement: &Replacement) -> String {
         let mut out = String::new();
         let mut copied = 0;
         let mut from = 0;

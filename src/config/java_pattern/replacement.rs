@@ -22,7 +22,7 @@ impl Replacement {
 
     /// Parses a replacement as in Kafka's principal mapping rules: if the pattern has a group, one
     /// number that is too large stays as text.
-    pub(crate) fn of_principal(replacement: &str, pattern: &Regex) -> Option<Self> {
+    pub fn of_principal(replacement: &str, pattern: &Regex) -> Option<Self> {
         Self::read(replacement, pattern, true)
     }
 

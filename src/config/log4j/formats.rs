@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::variables::Variables;
-use crate::config::jvm::Options;
-use crate::config::yaml::Node;
+use crate::jvm::Options;
+use crate::yaml::Node;
 
 type Properties = BTreeMap<String, String>;
 

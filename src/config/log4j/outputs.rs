@@ -11,7 +11,7 @@ use kraftd_core::types::quote;
 
 use super::formats::{Appender, Logger, Written};
 use super::{LOG_DIR, level_named};
-use crate::config::jvm::Options;
+use crate::jvm::Options;
 
 /// kraftd's outputs.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use crate::config::jvm::Options;
+use crate::jvm::Options;
 
 /// The most expansions in one text. Variables can refer to each other, also in a circle.
 const EXPANSIONS_MAX: usize = 32;

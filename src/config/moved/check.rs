@@ -9,10 +9,10 @@ use kraftd_core::keys::HTTP_LISTENER;
 use super::derive::Derived;
 use super::error::MoveError;
 use super::file::NodeFile;
-use crate::config::names::LISTENERS;
-use crate::config::providers::Environment;
-use crate::config::source::Source;
-use crate::config::{Config, Finding, FindingKind, Purpose, Severity, review_source};
+use crate::names::LISTENERS;
+use crate::providers::Environment;
+use crate::source::Source;
+use crate::{Config, Finding, FindingKind, Purpose, Severity, review_source};
 
 /// What this machine can say about a file without errors.
 pub enum Checked {

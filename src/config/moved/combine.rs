@@ -9,8 +9,8 @@ use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 use super::error::{MoveError, RoleConflict};
 use super::file::NodeFile;
 use super::inherit::{inherited, listener_prefixes};
-use crate::config::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY_START, PROTOCOL_MAP, ROLES};
-use crate::config::providers::PROVIDERS;
+use crate::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY_START, PROTOCOL_MAP, ROLES};
+use crate::providers::PROVIDERS;
 
 /// The configs for authorization. They conflict even if only one of the two files sets them.
 const ACCESS: [&str; 4] = [

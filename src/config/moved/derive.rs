@@ -10,8 +10,8 @@ use super::combine;
 use super::error::{MoveError, OverrideError};
 use super::file::{Endpoint, NodeFile, machine};
 use super::inherit::inherited;
-use crate::config::model::HostPort;
-use crate::config::names::{
+use crate::model::HostPort;
+use crate::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS,
 };
 

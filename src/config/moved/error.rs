@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::NodeId;
 
-use crate::config::names::{ADVERTISED, CONTROLLER_NAMES, LISTENERS, ROLES};
+use crate::names::{ADVERTISED, CONTROLLER_NAMES, LISTENERS, ROLES};
 
 /// A file lacks what its new role needs, or two files contradict each other.
 #[derive(Debug, thiserror::Error)]

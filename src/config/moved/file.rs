@@ -8,14 +8,14 @@ use kraftd_core::keys::{self, split_list, trim};
 use kraftd_core::types::{Host, NodeId};
 
 use super::error::MoveError;
-use crate::config::finding::{HIDDEN, shown_value};
-use crate::config::lines::{Line, bytes_and_lines, numbered_lines};
-use crate::config::model::HostPort;
-use crate::config::names::{
+use crate::finding::{HIDDEN, shown_value};
+use crate::lines::{Line, bytes_and_lines, numbered_lines};
+use crate::model::HostPort;
+use crate::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS,
 };
-use crate::config::secret_names::{continues_secret_name, find_secret_property};
-use crate::config::{read_texts, voters};
+use crate::secret_names::{continues_secret_name, find_secret_property};
+use crate::{read_texts, voters};
 
 /// The lines of one property, or one other line.
 #[derive(Clone)]

@@ -3,8 +3,8 @@
 use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 
 use super::file::NodeFile;
-use crate::config::names::{ADVERTISED, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS};
-use crate::config::providers::PROVIDERS;
+use crate::names::{ADVERTISED, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS};
+use crate::providers::PROVIDERS;
 
 /// The configs that belong to one node: its id, roles, directories, listeners and voters.
 const OWN_KEYS: [&str; 14] = [

@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use kraftd_core::types::quote;
 
-use crate::config::java_pattern::SyntaxError;
-use crate::config::properties::{FILE_BYTES_MAX, Malformed, ReadError};
+use crate::java_pattern::SyntaxError;
+use crate::properties::{FILE_BYTES_MAX, Malformed, ReadError};
 
 /// Why a provider of `config.providers` cannot be created.
 #[derive(Debug, thiserror::Error)]

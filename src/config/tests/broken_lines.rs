@@ -1,8 +1,8 @@
 //! Lines that an editor or a template has broken: no finding shows their secrets.
 
 use super::*;
-use crate::config::client::{ClientConfig, ClientOptions};
-use crate::config::moved::NodeFile;
+use crate::client::{ClientConfig, ClientOptions};
+use crate::moved::NodeFile;
 
 /// Six lines.
 const VALID: &str = "process.roles=controller\nnode.id=1\nlog.dirs=/data\n\

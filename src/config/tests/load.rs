@@ -47,7 +47,7 @@ fn values_of_a_file_are_those_that_java_has() {
     for case in cases.iter().filter(|case| case.is_accepted) {
         let (values, loaded) = case.with_pairs(&base, |pairs| {
             let mut source = Source::of_pairs(pairs.clone(), &case.overrides);
-            let mut findings = crate::config::providers::resolve(&mut source.pairs, ENVIRONMENT);
+            let mut findings = crate::providers::resolve(&mut source.pairs, ENVIRONMENT);
             let values = read_values(source, &mut findings);
             let source = Source::of_pairs(pairs, &case.overrides);
             let loaded = review_source(Purpose::Storage, source, ENVIRONMENT).finish();

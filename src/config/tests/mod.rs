@@ -26,7 +26,7 @@ struct Case {
 
 /// The lines that most cases begin with, and the cases.
 fn cases() -> (Vec<String>, Vec<Case>) {
-    let text = include_str!("../../../../fixtures/4.4.0/config/decisions.txt");
+    let text = include_str!("../../../fixtures/4.4.0/config/decisions.txt");
     let mut base = Vec::new();
     let mut cases = Vec::new();
     for block in text.split("\n\n") {
@@ -126,7 +126,7 @@ const REFUSED_AS_IN_KAFKA_4: [&str; 5] = [
 impl Case {
     /// Whether Kafka 4.4 or 3.9 accepts the file, and kraftd follows that release.
     fn is_accepted_by_a_release(&self) -> bool {
-        let verdicts = include_str!("../../../../fixtures/3.9.2/config/verdicts.tsv");
+        let verdicts = include_str!("../../../fixtures/3.9.2/config/verdicts.tsv");
         let mut accepted = verdicts
             .lines()
             .filter_map(|line| line.strip_prefix("accept\t"));

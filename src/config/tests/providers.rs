@@ -1,15 +1,11 @@
 //! Variables are replaced as in Java.
 
 use std::fs;
-use std::sync::Arc;
 
-use crate::auth::{Credentials, NoCredentials};
-use crate::config::finding::{Finding, FindingKind, Severity, add_further};
-use crate::config::pairs::Pairs;
-use crate::config::providers::*;
-use crate::config::source::Source;
-use crate::config::{Purpose, review};
-use crate::server::security;
+use crate::finding::{Finding, Severity};
+use crate::pairs::Pairs;
+use crate::providers::*;
+use crate::source::Source;
 
 const ENV: &str = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
 const FILE: &str = "org.apache.kafka.common.config.provider.FileConfigProvider";
@@ -219,7 +215,7 @@ fn settings_of_tls_are_read_again() {
         ("ssl.truststore.certificates", &variable),
         ("node.id", &variable),
     ]);
-    let provided = crate::config::Provided::of(&pairs);
+    let provided = crate::Provided::of(&pairs);
     fs::write(&file, "new").unwrap();
     let new = ("ssl.truststore.certificates".to_owned(), "new".to_owned());
     assert_eq!(
@@ -234,55 +230,4 @@ fn settings_of_tls_are_read_again() {
             .rule
             .contains("has no value")
     );
-}
-
-/// The kinds of the refusals of a config with a missing keystore, a wrong JAAS entry and `more`.
-fn refusals_of_all_stages(more: &str) -> Vec<FindingKind> {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("server.properties");
-    let text = format!(
-        "process.roles=controller\nnode.id=1\nlog.dirs=/data\n\
-         controller.listener.names=C\nlisteners=C://localhost:9093\n\
-         listener.security.protocol.map=C:SASL_SSL\n\
-         controller.quorum.bootstrap.servers=localhost:9093\n\
-         ssl.keystore.location=/missing.jks\nssl.keystore.password=secret\n\
-         sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
-         listener.name.c.plain.sasl.jaas.config=wrong\n\
-         config.providers=file\nconfig.providers.file.class={FILE}\n{more}\n"
-    );
-    fs::write(&path, text).unwrap();
-
-    let mut reviewed = review(Purpose::Start, &path, &[]);
-    let credentials: Arc<dyn Credentials> = Arc::new(NoCredentials);
-    let further = security::load(reviewed.config.as_ref().unwrap(), &credentials).unwrap_err();
-    add_further(&mut reviewed.findings, further);
-
-    let findings = reviewed.finish().unwrap_err();
-    let refusals = findings.iter().filter(|finding| finding.refuses());
-    let mut kinds = Vec::from_iter(refusals.map(|finding| finding.kind));
-    kinds.dedup();
-    kinds
-}
-
-#[test]
-fn failed_provider_hides_only_the_findings_that_it_may_have_caused() {
-    use FindingKind::{Authentication, Provider, Tls, Value};
-
-    let unrelated = "delegation.token.secret.key=${file:/missing:a}";
-    let password = "ssl.key.password=${file:/missing:a}";
-    let jaas = "listener.name.c.plain.sasl.jaas.config=${file:/missing:a}";
-    let unknown_class = "config.providers.file.class=x.Y";
-    let cases: [(&[&str], &[FindingKind]); 6] = [
-        (&["num.partitions=0"], &[Value, Tls, Authentication]),
-        (&[unrelated], &[Provider, Tls, Authentication]),
-        (&[password], &[Provider, Authentication]),
-        (&[jaas], &[Provider, Tls]),
-        // The error is reported at only one of the configs.
-        (&[unrelated, password, jaas], &[Provider]),
-        (&[unknown_class, password], &[Provider, Authentication]),
-    ];
-    for (lines, expected) in cases {
-        let kinds = refusals_of_all_stages(&lines.join("\n"));
-        assert_eq!(kinds, expected, "{lines:?}");
-    }
 }

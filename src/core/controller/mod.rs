@@ -13,8 +13,8 @@
 //! An AlterPartition takes this path, like every request in the first four tables below. The file
 //! names in this section are relative to `src/`.
 //!
-//! 1. `shell/server/connection.rs` reads the frame. `shell/server/dispatch/mod.rs` decodes and
-//!    authorizes it by its row in `shell/wire/api_table.rs`. `shell/server/dispatch/submit.rs`
+//! 1. `network/server/connection.rs` reads the frame. `network/server/dispatch/mod.rs` decodes and
+//!    authorizes it by its row in `network/wire/api_table.rs`. `network/server/dispatch/submit.rs`
 //!    passes it to the node, which `runtime/core.rs` runs.
 //! 2. `handle_controller_request` in `core/node/leader/mod.rs` checks that this node is the active
 //!    controller and not overloaded. It calls [`decide`], which selects the handler.
@@ -24,10 +24,10 @@
 //!    later, from `finish_events` in `core/node/core.rs`, so that several requests share a batch.
 //!    If the open batch is full, `append` proposes it at once.
 //! 5. `append` in `core/raft/leader/mod.rs` asks for the write, and `core/node/disk.rs` turns that
-//!    into a command for the disk. `shell/storage/store/mod.rs` executes it: `append` and `sync` in
-//!    `shell/storage/log/mod.rs` write and fsync the segment. Meanwhile, the other voters fetch the
+//!    into a command for the disk. `storage/store/mod.rs` executes it: `append` and `sync` in
+//!    `storage/log/mod.rs` write and fsync the segment. Meanwhile, the other voters fetch the
 //!    batch (`core/raft/leader/serve.rs`).
-//! 6. After the fsync, the store reports `Completion::Appended`. `runtime/shell.rs` sends it to the
+//! 6. After the fsync, the store reports `Completion::Appended`. `runtime/process.rs` sends it to the
 //!    node as an event, and `core/node/completions.rs` tells Raft that the batch is on the local
 //!    disk.
 //! 7. Once a majority has the batch on disk, `advance_high_watermark` in `core/raft/leader/mod.rs`
@@ -96,7 +96,7 @@
 //! | ExpireDelegationToken | `security/tokens/mod.rs` | `expire` | DelegationTokenControlManager |
 //!
 //! **Without the active controller.** Every controller serves these in
-//! `shell/server/dispatch/mod.rs`, from its committed image or its own log levels. That folder also
+//! `network/server/dispatch/mod.rs`, from its committed image or its own log levels. That folder also
 //! answers ApiVersions, DescribeCluster and SASL, and unwraps an Envelope. The map of the Raft
 //! requests is in `core/raft/mod.rs`.
 //!

@@ -385,7 +385,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(crate::tests::seeded_config())]
+        #![proptest_config(kraftd_test_support::seeded_config())]
 
         #[test]
         fn matching_entries_equal_those_of_a_full_search(

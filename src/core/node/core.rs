@@ -430,7 +430,7 @@ impl Node {
     }
 
     /// Builds the status of this node, except for its connections and the start time of the
-    /// process, which the shell adds. The cost grows with the number of nodes, not with the size of
+    /// process, which the runtime adds. The cost grows with the number of nodes, not with the size of
     /// the metadata.
     pub fn status(&mut self, now: Now) -> Status {
         self.counters.advance(now.instant);
@@ -462,7 +462,7 @@ impl Node {
             .responding_leader(&self.raft, &self.snapshots, now)
     }
 
-    /// Adds the duration of one call of [`Self::step`], as the shell measured it, to the metrics.
+    /// Adds the duration of one call of [`Self::step`], as the runtime measured it, to the metrics.
     pub fn add_busy_time(&mut self, microseconds: u64) {
         self.counters.busy_us.add(microseconds);
     }

@@ -81,7 +81,7 @@ pub enum Request {
         request: raft::Request,
     },
     /// A Fetch or FetchSnapshot whose sender is not known as a voter. Hundreds of brokers can send
-    /// these at once, so the node leaves their large reads to the shell: see [`Answer::Download`].
+    /// these at once, so the node leaves their large reads to the runtime: see [`Answer::Download`].
     ObserverFetch {
         listener: Arc<str>,
         request: raft::Request,
@@ -110,7 +110,7 @@ pub enum Answer {
     Download(Box<Download>),
 }
 
-/// A response that still lacks its records or snapshot bytes. They never change, so the shell can
+/// A response that still lacks its records or snapshot bytes. They never change, so the runtime can
 /// send them straight from their file, at the pace of the receiver.
 #[derive(Clone, Debug)]
 pub enum Download {
@@ -157,7 +157,7 @@ impl PeerAnswer {
     }
 }
 
-/// An action that the node asks the shell, which does all IO, to perform. The shell executes the
+/// An action that the node asks the runtime, which does all IO, to perform. The shell executes the
 /// effects in order.
 #[derive(Debug)]
 pub enum Effect {
@@ -297,7 +297,7 @@ impl PublishedState {
     }
 }
 
-/// A snapshot from the leader that the shell has replayed into an image.
+/// A snapshot from the leader that the runtime has replayed into an image.
 #[derive(Debug)]
 pub struct ReplayedSnapshot {
     pub stored: StoredSnapshot,

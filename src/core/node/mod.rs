@@ -1,7 +1,7 @@
 //! The node, which combines raft, the metadata image and the controller in one state machine
 //! without IO.
 //!
-//! [`Node::step`] handles an event and returns effects, which the shell executes in order.
+//! [`Node::step`] handles an event and returns effects, which the runtime executes in order.
 //! [`Node::next_wakeup`] returns when to call it without an event. One thread runs the node.
 //!
 //! The state is split into types such as `Metadata` and `Snapshots`, none of which gets a reference

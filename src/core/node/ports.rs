@@ -7,7 +7,7 @@ use crate::controller::safeguards::PortProber;
 use crate::raft::Raft;
 use crate::types::Now;
 
-/// Turns the queued probes of broker listeners into effects, so that the shell sends them.
+/// Turns the queued probes of broker listeners into effects, so that the runtime sends them.
 pub(super) fn send_probes(prober: &mut PortProber, effects: &mut Vec<Effect>) {
     effects.extend(
         prober

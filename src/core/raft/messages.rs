@@ -28,7 +28,7 @@ pub(super) type LogPosition = (Epoch, Offset);
 /// The directory id that means "not known".
 pub(super) const UNKNOWN_DIRECTORY: Uuid = Uuid::nil();
 
-/// A request to this node. The shell has checked that it names the metadata partition.
+/// A request to this node. The runtime has checked that it names the metadata partition.
 #[derive(Clone, Debug)]
 pub enum Request {
     Vote(VoteRequest),
@@ -539,9 +539,9 @@ pub struct LocalStatus {
     /// The registered brokers, in the active controller's response to a status query. `node` fills
     /// them in.
     pub members: Option<Vec<Member>>,
-    /// What the process reports about itself for the diagnosis. The shell fills it in.
+    /// What the process reports about itself for the diagnosis. The runtime fills it in.
     pub report: NodeReport,
-    /// What the shell has measured at the brokers, encoded; empty if it does not measure.
+    /// What the runtime has measured at the brokers, encoded; empty if it does not measure.
     pub readings: Bytes,
 }
 

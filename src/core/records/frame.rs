@@ -435,7 +435,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(crate::tests::seeded_config())]
+        #![proptest_config(kraftd_test_support::seeded_config())]
 
         #[test]
         fn records_survive_encoding_at_every_version(seed: u64) {

@@ -1,6 +1,6 @@
-//! Ids of operations in progress between the core and the shell.
+//! Ids of operations in progress between the core and the runtime.
 
-/// A request that waits for its response. Assigned by the shell, never reused in one process.
+/// A request that waits for its response. Assigned by the runtime, never reused in one process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 

@@ -1,4 +1,4 @@
-//! Time as plain numbers. The shell reads the clocks and passes the time to the pure modules.
+//! Time as plain numbers. The runtime reads the clocks and passes the time to the pure modules.
 
 /// Milliseconds of a monotonic clock with an arbitrary start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

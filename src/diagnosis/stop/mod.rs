@@ -38,7 +38,7 @@
 //!
 //! The callers have further reasons for **unknown**:
 //!
-//! * `Doubt::against_stop` in `src/observer/source/observation.rs` gives the reason for rule 4. For
+//! * `Doubt::against_stop` in `src/inspection/source/observation.rs` gives the reason for rule 4. For
 //!   example, the source is a log directory, lacks records, or has no report from the leader.
 //! * `src/cli/can_stop.rs` answers "unknown" without a forecast if it has no current metadata. It
 //!   also probes the brokers' listeners before a yes, and applies the rules again: an active broker

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use kraftd_config::HostPort;
 use kraftd_core::image::{Broker, FoundPartition, Image};
 use kraftd_core::types::log_end::{NoLogEnd, QueriedPartition, QueryFailure};
 use kraftd_core::types::{NodeId, PartitionId, SecurityProtocol, Uuid};
 use kraftd_diagnosis::elect::{LogQueryResult, first_query, next_queries};
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::{BrokerClient, PARALLEL_QUERIES_MAX, Recipient};
-use kraftd_shell::config::HostPort;
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::brokers::{BrokerClient, PARALLEL_QUERIES_MAX, Recipient};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kraftd_core::image::Image;
-use kraftd_shell::client::peer::{Connection, PeerError};
+use kraftd_network::client::peer::{Connection, PeerError};
 
 /// No topic has this character, so no ACL for a real name or a longer prefix matches it.
 const INVALID: char = '?';

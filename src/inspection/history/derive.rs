@@ -16,7 +16,7 @@ use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair, PartitionChange};
 use super::diff::{compare, masked};
-use crate::observer::tree::leaf::Leaf;
+use crate::inspection::tree::leaf::Leaf;
 
 /// What is known of a record's changes before the record is replayed.
 #[derive(Debug)]

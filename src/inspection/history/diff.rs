@@ -1,6 +1,6 @@
 //! The differences between two images: topics created, configuration values changed, leaders moved.
 //!
-//! Each difference has the path of its node in the tree ([`crate::observer::tree`]) and a text. In
+//! Each difference has the path of its node in the tree ([`crate::inspection::tree`]) and a text. In
 //! JSON it also has the values before and after; for an entry in both images only the fields that
 //! differ. A created or deleted topic is one difference, including its partitions.
 
@@ -13,9 +13,9 @@ use kraftd_core::types::counted;
 use serde_json::Value;
 
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair, PartitionChange, Style};
-use crate::observer::tree::Provenance;
-use crate::observer::tree::leaf::{Leaf, differing, provenance_json};
-use crate::observer::tree::names::one_line;
+use crate::inspection::tree::Provenance;
+use crate::inspection::tree::leaf::{Leaf, differing, provenance_json};
+use crate::inspection::tree::names::one_line;
 
 /// Two images to compare.
 #[derive(Clone, Copy, Debug)]

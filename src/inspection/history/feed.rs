@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use super::change::Change;
 use super::derive::{PendingChanges, creation};
 use super::diff::compare;
-use crate::observer::tree::{Provenance, iso_time};
+use crate::inspection::tree::{Provenance, iso_time};
 
 /// The number of records whose partitions are preloaded together. So many fit into the processor's
 /// cache.
@@ -38,7 +38,7 @@ pub struct Event {
     /// The request that caused it, if the log has an audit record.
     pub by: Option<Arc<Audit>>,
     /// The event adds the first ACL of a resource; see [`is_first_acl`].
-    pub(in crate::observer) adds_first_acl: bool,
+    pub(in crate::inspection) adds_first_acl: bool,
     epoch: Epoch,
     /// The event's JSON line, which is rendered once for all subscribers.
     line: OnceLock<String>,
@@ -162,7 +162,7 @@ impl Feed {
 
     /// Applies the next batch and adds its events. With a `topic`, it skips the records that the
     /// history of that topic does not need; see [`is_needed`].
-    pub(in crate::observer) fn apply_of(
+    pub(in crate::inspection) fn apply_of(
         &mut self,
         topic: Option<&str>,
         batch: &Batch,
@@ -448,7 +448,11 @@ pub(super) fn is_first_acl(acls: &Acls, added: &Acl) -> bool {
 
 /// Whether a record can cause an event; with `topic`, one of that topic or of a broker. The image
 /// must have only such records.
-pub(in crate::observer) fn is_needed(topic: Option<&str>, image: &Image, record: &Record) -> bool {
+pub(in crate::inspection) fn is_needed(
+    topic: Option<&str>,
+    image: &Image,
+    record: &Record,
+) -> bool {
     let Some(name) = topic else {
         return !matches!(record, Record::NoOp(_));
     };

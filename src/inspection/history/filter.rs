@@ -50,7 +50,7 @@ impl Filter {
 
 /// Whether changes of this config cannot affect clients. Brokers ignore kraftd's configs, and each
 /// reassignment sets and removes many replication throttles.
-pub(in crate::observer) fn is_bookkeeping(key: &str) -> bool {
+pub(in crate::inspection) fn is_bookkeeping(key: &str) -> bool {
     key.starts_with(KRAFTD_CONFIG_PREFIX)
         || THROTTLED_REPLICAS_KEYS.contains(&key)
         || THROTTLE_RATE_KEYS.contains(&key)

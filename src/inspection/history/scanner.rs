@@ -8,25 +8,25 @@ use std::sync::Arc;
 use kraftd_core::image::{Image, configs};
 use kraftd_core::records::Record;
 use kraftd_core::types::{Offset, Timestamp, Uuid};
-use kraftd_shell::storage::reader::{Replay, ReplayedRecord};
+use kraftd_storage::reader::{Replay, ReplayedRecord};
 
 use super::change::{Change, ConfigChange, Definition, Pair};
 use super::client_events::{ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS};
 use super::derive::changes_of;
 use super::feed::{Event, is_first_acl};
 use super::filter::is_bookkeeping;
-use crate::observer::tree::Provenance;
+use crate::inspection::tree::Provenance;
 
 /// Once the scanner has found this many changes, it ignores all records except the last
 /// `CHANGES_MAX` of the log. That bounds its time and memory, and still finds the newest changes.
-pub(in crate::observer) const CHANGES_MAX: usize = 5_000;
+pub(in crate::inspection) const CHANGES_MAX: usize = 5_000;
 /// The number of characters that the scanner keeps of a config value, which is more than a summary
 /// shows.
 const VALUE_CHARS_MAX: usize = 200;
 
 /// Finds the changes that can break clients. It sees each record before the image applies it.
 #[derive(Debug)]
-pub(in crate::observer) struct ChangeScanner {
+pub(in crate::inspection) struct ChangeScanner {
     /// The records below this offset are those of the snapshot.
     log_start: Offset,
     window_start: Timestamp,
@@ -98,7 +98,7 @@ const fn position_of(step: &ReplayedRecord) -> Provenance {
 
 impl ChangeScanner {
     /// Creates a scanner for a replay that has not begun.
-    pub(in crate::observer) fn of(replay: &Replay<'_>) -> Self {
+    pub(in crate::inspection) fn of(replay: &Replay<'_>) -> Self {
         let log_start = replay.checkpoint().map_or(Offset::ZERO, |id| id.offset);
         let mut scanner = Self::new(log_start, replay.last_offset(), replay.end_time());
 
@@ -110,7 +110,7 @@ impl ChangeScanner {
     }
 
     /// Creates a scanner for a log whose last record has the offset `last` and the time `end`.
-    pub(in crate::observer) fn new(log_start: Offset, last: Offset, end: Timestamp) -> Self {
+    pub(in crate::inspection) fn new(log_start: Offset, last: Offset, end: Timestamp) -> Self {
         Self {
             log_start,
             window_start: Timestamp(end.0.saturating_sub(WINDOW_MS)),
@@ -122,7 +122,7 @@ impl ChangeScanner {
     }
 
     /// Notes what the record of `step` changes. `image` must not have that record yet.
-    pub(in crate::observer) fn scan(&mut self, image: &Image, step: &ReplayedRecord) {
+    pub(in crate::inspection) fn scan(&mut self, image: &Image, step: &ReplayedRecord) {
         let record = &step.record.record;
         if step.offset < self.log_start {
             return;
@@ -200,7 +200,7 @@ impl ChangeScanner {
     }
 
     /// Returns the changes that were found. `image` must have all records.
-    pub(in crate::observer) fn finish(mut self, image: &Image) -> ChangeLog {
+    pub(in crate::inspection) fn finish(mut self, image: &Image) -> ChangeLog {
         self.end_creation(image);
         self.log
     }

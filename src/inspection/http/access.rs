@@ -14,10 +14,10 @@ use kraftd_core::controller::security::authorize::{
 use kraftd_core::image::Acls;
 use kraftd_core::node::PublishedState;
 use kraftd_core::types::{Principal, quote};
-use kraftd_shell::auth::is_scram_password;
-use kraftd_shell::server::Warnings;
-use kraftd_shell::server::metrics::METRICS;
-use kraftd_shell::server::security::Security;
+use kraftd_network::server::Warnings;
+use kraftd_network::server::metrics::METRICS;
+use kraftd_network::server::security::Security;
+use kraftd_security::auth::is_scram_password;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -318,7 +318,7 @@ pub(super) fn check_site(headers: &HeaderMap) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use base64::prelude::{BASE64_STANDARD, Engine as _};
-    use kraftd_shell::auth::{Credentials, NoCredentials};
+    use kraftd_security::auth::{Credentials, NoCredentials};
 
     use super::*;
 
@@ -335,11 +335,9 @@ mod tests {
         std::fs::write(&file, FILE).unwrap();
         let mut more = vec![format!("kraftd.http.listener={listener}")];
         more.extend(anonymous.map(|it| format!("kraftd.http.anonymous={it}")));
-        let config = kraftd_shell::config::load(file.path(), &more)
-            .unwrap()
-            .config;
+        let config = kraftd_config::load(file.path(), &more).unwrap().config;
         let credentials: Arc<dyn Credentials> = Arc::new(NoCredentials);
-        let (security, _) = kraftd_shell::server::security::load(&config, &credentials).unwrap();
+        let (security, _) = kraftd_network::server::security::load(&config, &credentials).unwrap();
         Some(Access::new(
             Settings::load(&config).ok()?.0?,
             security,

@@ -16,9 +16,9 @@ use super::query::Query;
 use super::reader::Reader;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
-use crate::observer::source::client_changes::RecentChanges;
-use crate::observer::source::live::Live;
-use crate::observer::tree::{Provenance, iso_time};
+use crate::inspection::source::client_changes::RecentChanges;
+use crate::inspection::source::live::Live;
+use crate::inspection::tree::{Provenance, iso_time};
 
 /// The response of a health check, which fails if its body has a `reason`.
 fn probe(body: &Value) -> Response {

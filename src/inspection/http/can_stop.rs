@@ -8,7 +8,7 @@ use kraftd_diagnosis::QuorumView;
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::voter::AnswerRoute;
 use kraftd_diagnosis::stop::{Answer, LivenessProof, Nodes, Question, Reply};
-use kraftd_shell::client::brokers::closed_brokers;
+use kraftd_network::client::brokers::closed_brokers;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::document;
@@ -16,7 +16,7 @@ use super::facts::Facts;
 use super::query::Query;
 use super::response::{self, Error, Response};
 use super::workers::Workers;
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 const POLL: Duration = Duration::from_millis(25);
 /// The time limit for proving that the other nodes are alive. A follower gets the leader's report

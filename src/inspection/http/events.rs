@@ -11,8 +11,8 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::response::{self, Chunks, Error, Response};
-use crate::observer::source::live::Live;
-use crate::observer::source::past::{At, Target};
+use crate::inspection::source::live::Live;
+use crate::inspection::source::past::{At, Target};
 
 const CONTENT_TYPE: &str = "text/event-stream";
 /// The longest silence, so that proxies keep the connection and a closed one is noticed.
@@ -118,9 +118,9 @@ mod tests {
     use kraftd_core::node::PublishedState;
 
     use super::*;
-    use crate::observer::history::change::Change;
-    use crate::observer::history::feed::Event;
-    use crate::observer::tree::Provenance;
+    use crate::inspection::history::change::Change;
+    use crate::inspection::history::feed::Event;
+    use crate::inspection::tree::Provenance;
 
     #[tokio::test]
     async fn gap_is_reported_and_an_id_ends_its_offset() {
@@ -140,7 +140,7 @@ mod tests {
         assert!(!live.recent().has_subscribers());
         let mut body = changes(
             Arc::clone(&live),
-            crate::observer::source::point::parse_after("2").ok(),
+            crate::inspection::source::point::parse_after("2").ok(),
         )
         .into_body();
         for chunk in [

@@ -6,12 +6,12 @@ use kraftd_core::node::Status;
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::Scope;
 use kraftd_diagnosis::acceptance::Acceptance;
-use kraftd_shell::net::Expiry;
+use kraftd_security::transport::Expiry;
 
-use crate::observer::history::client_events::ChangeLog;
-use crate::observer::source::client_changes::RecentChanges;
-use crate::observer::source::live::Live;
-use crate::observer::source::observation::Observation;
+use crate::inspection::history::client_events::ChangeLog;
+use crate::inspection::source::client_changes::RecentChanges;
+use crate::inspection::source::live::Live;
+use crate::inspection::source::observation::Observation;
 
 /// The metadata, and the state of the node at the time of a request.
 pub(super) struct Facts {

@@ -35,7 +35,7 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use arc_swap::ArcSwapOption;
-use kraftd_shell::server::security::Security;
+use kraftd_network::server::security::Security;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::AbortHandle;
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kraftd_core::types::Offset;
 
 use super::query::Query;
-use crate::observer::history::undo::Checklist;
+use crate::inspection::history::undo::Checklist;
 
 /// How many undos stay in memory. An undo that was dropped is planned again from the log.
 const UNDOS_MAX: usize = 16;

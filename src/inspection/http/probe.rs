@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use kraftd_shell::auth::oauth::{HttpUrl, Trust};
-use kraftd_shell::config::HostPort;
-use kraftd_shell::net::http::{Call, Client, load_tls};
+use kraftd_config::HostPort;
+use kraftd_security::auth::oauth::{HttpUrl, Trust};
+use kraftd_security::transport::http::{Call, Client, load_tls};
 use serde_json::Value;
 
 use super::settings::Address;

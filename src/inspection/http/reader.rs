@@ -21,19 +21,19 @@ use tokio::time::{Instant, sleep};
 
 use super::opened_undos::OpenedUndos;
 use super::response::Error;
-use crate::observer::history::causes::Line;
-use crate::observer::history::diff::Changes;
-use crate::observer::source::follower::Pace;
-use crate::observer::source::history_follower::HistoryFollower;
-use crate::observer::source::live::Live;
-pub(super) use crate::observer::source::observation::Metadata;
-use crate::observer::source::observation::Observation;
-use crate::observer::source::on_demand::OnDemand;
-use crate::observer::source::origin::Origin;
-use crate::observer::source::past::{At, Start, Target};
-use crate::observer::source::recent::Recent;
-use crate::observer::source::topic_history::TopicHistories;
-use crate::observer::tree::{Provenance, View};
+use crate::inspection::history::causes::Line;
+use crate::inspection::history::diff::Changes;
+use crate::inspection::source::follower::Pace;
+use crate::inspection::source::history_follower::HistoryFollower;
+use crate::inspection::source::live::Live;
+pub(super) use crate::inspection::source::observation::Metadata;
+use crate::inspection::source::observation::Observation;
+use crate::inspection::source::on_demand::OnDemand;
+use crate::inspection::source::origin::Origin;
+use crate::inspection::source::past::{At, Start, Target};
+use crate::inspection::source::recent::Recent;
+use crate::inspection::source::topic_history::TopicHistories;
+use crate::inspection::tree::{Provenance, View};
 
 /// The pause between two steps of the follower. It joins many small commits into one step, and
 /// leaves the processors to the node. Requests do not wait for it.

@@ -29,8 +29,8 @@ use super::settings::{LISTENER, Level};
 use super::token::TOKEN_PARAMETER;
 use super::workers::Workers;
 use super::{api, can_stop, document, events, exporter_paths, metrics, page, permission};
-use crate::observer::source::point::{parse_after, parse_at, parse_from};
-use crate::observer::tree::json;
+use crate::inspection::source::point::{parse_after, parse_at, parse_from};
+use crate::inspection::tree::json;
 
 /// The maximum length of a selector. The search for similar names takes time for each of its bytes.
 const SELECTOR_BYTES_MAX: usize = 1024;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use hyper::http::uri::Authority;
+use kraftd_config::{Config, Finding, FindingKind, Scope, Severity, jvm};
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::keys::HTTP_LISTENER;
 use kraftd_core::types::{Host, HostPort, SecurityProtocol, quote};
 use kraftd_diagnosis::acceptance::{self, Acceptance};
-use kraftd_shell::config::{Config, Finding, FindingKind, Scope, Severity, jvm};
-use kraftd_shell::net::Tls;
+use kraftd_security::transport::Tls;
 
 use super::RuleFile;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kraftd_common::layers::Question;
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
-use kraftd_shell::client::brokers::{Pool, Target};
+use kraftd_network::client::brokers::{Pool, Target};
 use tokio::time::timeout;
 
 /// The defaults for topics, of those of `targets` that report them within `limit`.

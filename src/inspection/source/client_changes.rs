@@ -16,13 +16,15 @@ use serde_json::{Value, json};
 
 use super::observation::Observation;
 use super::recent::Recent;
-use crate::observer::history::change::{Change, ConfigChange, ConfigKind, Definition, Pair, Style};
-use crate::observer::history::client_events::{
+use crate::inspection::history::change::{
+    Change, ConfigChange, ConfigKind, Definition, Pair, Style,
+};
+use crate::inspection::history::client_events::{
     ACL_DENY, ChangeLog, LARGE_TOPIC_PARTITIONS, WINDOW_MS,
 };
-use crate::observer::history::feed::Event;
-use crate::observer::history::filter::is_bookkeeping;
-use crate::observer::tree::{iso_time, names};
+use crate::inspection::history::feed::Event;
+use crate::inspection::history::filter::is_bookkeeping;
+use crate::inspection::tree::{iso_time, names};
 
 /// The maximum number of changes that are shown. More lines would bury the verdict, and `kraftd
 /// history` has the rest.

@@ -8,11 +8,11 @@ use kraftd_core::image::replayer::{Admission, BadRecord, OnFault, Replayer, Visi
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::{DecodeError, Record, VersionedRecord};
 use kraftd_core::types::Offset;
-use kraftd_shell::storage::named::NamedPath;
-use kraftd_shell::storage::reader::{Replay, Target, read_ahead};
+use kraftd_storage::named::NamedPath;
+use kraftd_storage::reader::{Replay, Target, read_ahead};
 
 use super::past::{self, At, Past, Start};
-use crate::observer::history::feed::{Event, Feed, is_needed};
+use crate::inspection::history::feed::{Event, Feed, is_needed};
 
 /// The part of a log to read. The default is everything.
 #[derive(Clone, Copy, Debug, Default)]

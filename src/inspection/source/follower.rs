@@ -7,8 +7,8 @@ use anyhow::{Context as _, anyhow};
 use kraftd_core::node::PublishedState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
-use kraftd_shell::storage::reader::Cursor;
-use kraftd_shell::storage::{StorageFault, listing};
+use kraftd_storage::reader::Cursor;
+use kraftd_storage::{StorageFault, listing};
 use tokio::sync::watch;
 
 /// The first and the longest pause while committed records are not on this node's disk.
@@ -145,7 +145,7 @@ impl Pace {
 mod tests {
     use kraftd_core::records::batch::BatchBuilder;
     use kraftd_core::types::{Epoch, Timestamp};
-    use kraftd_shell::storage::reader::log_path;
+    use kraftd_storage::reader::log_path;
 
     use super::*;
 

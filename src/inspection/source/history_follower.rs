@@ -11,8 +11,8 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::facts::series::{Series, SeriesRecorder};
 use kraftd_diagnosis::{Counts, CountsRecorder, Timeline};
-use kraftd_shell::storage::listing;
-use kraftd_shell::storage::reader::Source;
+use kraftd_storage::listing;
+use kraftd_storage::reader::Source;
 
 use super::activity::BURST_RECORDS;
 use super::follower::{LogFollower, Read, snapshot_for};
@@ -20,10 +20,10 @@ use super::live::Live;
 use super::past::{self, At, Start, Target};
 use super::recent::Recent;
 use super::timeline;
-use crate::observer::history::causes::Causes;
-use crate::observer::history::feed::{Feed, is_routine};
-use crate::observer::history::filter::Filter;
-use crate::observer::tree::Provenance;
+use crate::inspection::history::causes::Causes;
+use crate::inspection::history::feed::{Feed, is_routine};
+use crate::inspection::history::filter::Filter;
+use crate::inspection::tree::Provenance;
 
 /// The maximum number of reads, each of about 1 MiB, in one step.
 const READS_MAX: usize = 8;

@@ -26,7 +26,7 @@ use kraftd_diagnosis::facts::source::NamedSource;
 use kraftd_diagnosis::facts::source::Source;
 use kraftd_diagnosis::health::LastApplied;
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
-use kraftd_shell::client::brokers::Pool;
+use kraftd_network::client::brokers::Pool;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

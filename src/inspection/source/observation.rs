@@ -17,7 +17,7 @@ use kraftd_diagnosis::{
 };
 use serde_json::{Value, json};
 
-use crate::observer::tree::{Leaf, Provenance};
+use crate::inspection::tree::{Leaf, Provenance};
 
 const DRILL_CAVEAT: &str = "This is a restore drill, which does not show the real cluster.";
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use kraftd_common::Failure;
 use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
-use kraftd_shell::storage::backup::archive;
-use kraftd_shell::storage::named::NamedPath;
+use kraftd_storage::backup::archive;
+use kraftd_storage::named::NamedPath;
 use tempfile::TempDir;
 
 use super::past::{self, At, Past, Target};

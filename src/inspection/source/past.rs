@@ -8,20 +8,20 @@ use kraftd_core::image::replayer::{OnFault, Replayer};
 use kraftd_core::types::format::{clock, number};
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::Timeline;
-use kraftd_shell::storage::formats::commit_file::{self, COMMIT_FILE};
-use kraftd_shell::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use kraftd_shell::storage::listing::{Location, checkpoint_name};
-use kraftd_shell::storage::named::NamedPath;
-pub use kraftd_shell::storage::reader::Target;
-use kraftd_shell::storage::reader::{
+use kraftd_storage::formats::commit_file::{self, COMMIT_FILE};
+use kraftd_storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use kraftd_storage::formats::quorum_state::QUORUM_STATE_FILE;
+use kraftd_storage::listing::{Location, checkpoint_name};
+use kraftd_storage::named::NamedPath;
+pub use kraftd_storage::reader::Target;
+use kraftd_storage::reader::{
     DamageKind, LogReach, MetadataFile, Replay, ReplayedRecord, Source, SourceKind, read_ahead,
 };
-use kraftd_shell::storage::recovery::recorded_loss::RecordedLoss;
+use kraftd_storage::recovery::recorded_loss::RecordedLoss;
 
-use crate::observer::history::client_events::{ChangeLog, WINDOW_MS};
-use crate::observer::history::scanner::ChangeScanner;
-use crate::observer::tree::{Provenance, iso_time};
+use crate::inspection::history::client_events::{ChangeLog, WINDOW_MS};
+use crate::inspection::history::scanner::ChangeScanner;
+use crate::inspection::tree::{Provenance, iso_time};
 
 /// The point in the log at which a replay stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use jiff::tz::{self, TimeZone};
 use jiff::{Span, SpanRelativeTo};
 use kraftd_core::types::format::number;
 use kraftd_core::types::{Offset, Timestamp};
-use kraftd_shell::net::wall_clock;
+use kraftd_security::transport::wall_clock;
 use regex::{Captures, Regex};
 
 use super::past::{At, Target};
@@ -318,7 +318,7 @@ mod tests {
     use kraftd_core::types::format::{clock, duration};
 
     use super::*;
-    use crate::observer::tree::iso_time;
+    use crate::inspection::tree::iso_time;
 
     /// 2026-01-31T12:00:00Z, a Saturday.
     const NOON: i64 = 1_769_860_800_000;

@@ -7,9 +7,9 @@ use kraftd_core::types::{Offset, Timestamp};
 use tokio::sync::watch;
 
 use super::past::Start;
-use crate::observer::history::causes::Line;
-use crate::observer::history::change::Change;
-use crate::observer::history::feed::Event;
+use crate::inspection::history::causes::Line;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::feed::Event;
 
 /// The maximum number of entries in each ring.
 pub const EVENTS_MAX: usize = 2_000;
@@ -282,8 +282,8 @@ mod tests {
     use kraftd_core::types::{PartitionId, Uuid};
 
     use super::*;
-    use crate::observer::history::change::{Pair, PartitionChange};
-    use crate::observer::tree::Provenance;
+    use crate::inspection::history::change::{Pair, PartitionChange};
+    use crate::inspection::tree::Provenance;
 
     fn event_at(offset: i64, change: Change) -> Event {
         let offset = Offset(offset);

@@ -11,8 +11,8 @@ use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::format::{age_ms, count, duration, examples, list, number};
 use kraftd_core::types::time::iso_time;
 use kraftd_core::types::{Offset, OneLine};
-use kraftd_shell::storage::listing::{self, Location};
-use kraftd_shell::storage::named::NamedPath;
+use kraftd_storage::listing::{self, Location};
+use kraftd_storage::named::NamedPath;
 use serde_json::{Value, json};
 
 use super::events;

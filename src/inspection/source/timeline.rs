@@ -5,8 +5,8 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::Offset;
 use kraftd_diagnosis::Timeline;
 use kraftd_diagnosis::facts::baseline::Baseline;
-use kraftd_shell::storage::named::NamedPath;
-use kraftd_shell::storage::reader::{Item, MetadataFile, Source};
+use kraftd_storage::named::NamedPath;
+use kraftd_storage::reader::{Item, MetadataFile, Source};
 
 /// Only an old batch with at least this many records is skimmed. A small cluster has few such
 /// batches, so its timeline stays exact.
@@ -92,11 +92,11 @@ mod tests {
     use kraftd_core::records::{Record, RemoveTopicRecord, TopicRecord};
     use kraftd_core::types::{Epoch, OffsetAndEpoch, Timestamp, Uuid};
     use kraftd_diagnosis::{Check, ClusterFacts, Counts, MinIsrDefaults, Scope, Subject, diagnose};
-    use kraftd_shell::storage::copy::CopiedSegment;
-    use kraftd_shell::storage::snapshot::SnapshotWriter;
+    use kraftd_storage::copy::CopiedSegment;
+    use kraftd_storage::snapshot::SnapshotWriter;
 
     use super::*;
-    use crate::observer::source::tests::history_follower::follow;
+    use crate::inspection::source::tests::history_follower::follow;
 
     const OFFSETS: &str = "__consumer_offsets";
     const TIME: Timestamp = Timestamp(1_000);

@@ -17,10 +17,10 @@ use tokio::time::Instant;
 use super::events::{self, Span};
 use super::past::Start;
 use super::recent::Recent;
-use crate::observer::history::causes::{Causes, Line};
-use crate::observer::history::feed::Event;
-use crate::observer::history::filter::Filter;
-use crate::observer::history::undo;
+use crate::inspection::history::causes::{Causes, Line};
+use crate::inspection::history::feed::Event;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::history::undo;
 
 /// How many topics stay in memory, and how long after their last use.
 const TOPICS_MAX: usize = 8;

@@ -153,7 +153,7 @@ fn supported(features: &BTreeMap<String, FeatureRange>) -> Value {
     Value::Object(each.collect::<Map<_, _>>())
 }
 
-pub(in crate::observer) fn partition_json(partition: &PartitionValue) -> Value {
+pub(in crate::inspection) fn partition_json(partition: &PartitionValue) -> Value {
     json!({
         "replicas": partition.replicas.as_slice(),
         "directories": uuids(&partition.directories),
@@ -178,7 +178,7 @@ pub(super) const fn recovery_state(is_recovering: bool) -> &'static str {
 }
 
 /// Reduces two JSON objects to the fields in which their `unmasked` forms differ.
-pub(in crate::observer) fn differing(
+pub(in crate::inspection) fn differing(
     mut shown: [Option<Value>; 2],
     unmasked: &[Option<Value>; 2],
 ) -> [Option<Value>; 2] {

@@ -378,7 +378,7 @@ struct Furthest<'a> {
 }
 
 /// The name of the state of a migration in progress.
-pub(in crate::observer) fn migration(state: ZkMigration) -> Option<&'static str> {
+pub(in crate::inspection) fn migration(state: ZkMigration) -> Option<&'static str> {
     match state {
         ZkMigration::Done => None,
         ZkMigration::Waiting => Some("PRE_MIGRATION"),

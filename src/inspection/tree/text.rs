@@ -179,7 +179,7 @@ fn broker_row(name: String, broker: &Broker) -> Vec<String> {
     ]
 }
 
-pub(in crate::observer) fn listeners(endpoints: &[Endpoint]) -> String {
+pub(in crate::inspection) fn listeners(endpoints: &[Endpoint]) -> String {
     let each = endpoints.iter();
     let each = each.map(|endpoint| format!("{}://{}", endpoint.name, endpoint.address()));
     one_line(&each.collect::<Vec<_>>().join(","))
@@ -217,7 +217,7 @@ fn partition_row(name: String, partition: Partition<'_>) -> Vec<String> {
 }
 
 /// Broker ids separated by commas, `-` for none.
-pub(in crate::observer) fn numbers(list: &[i32]) -> String {
+pub(in crate::inspection) fn numbers(list: &[i32]) -> String {
     if list.is_empty() {
         return "-".to_owned();
     }

@@ -12,7 +12,7 @@ use super::credentials::Presented;
 use super::links::Link;
 use super::login::LoginState;
 use super::refusals::refusals;
-use crate::net::ClientCertificate;
+use kraftd_security::transport::ClientCertificate;
 
 /// The client of a connection.
 pub(crate) struct Peer {

@@ -7,7 +7,7 @@ pub use kraftd_core::node::{Answer, PublishedState, Request};
 use kraftd_core::types::{NodeId, ReplicaKey};
 use tokio::sync::oneshot;
 
-use crate::storage::threads::Downloads;
+use kraftd_storage::threads::Downloads;
 
 /// The error for a full queue of the core. It gives the request back to the caller.
 #[derive(Debug)]

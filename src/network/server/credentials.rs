@@ -11,9 +11,9 @@ use kraftd_core::types::{NodeId, quote};
 use rustls::pki_types::UnixTime;
 
 use super::security::Security;
-use crate::auth::ScramLogin;
 use crate::lock;
-use crate::net::ClientCertificate;
+use kraftd_security::auth::ScramLogin;
+use kraftd_security::transport::ClientCertificate;
 
 /// The share of the credentials in a node's status, which a reader drops as a whole if it is too
 /// large. It is enough for 10,000 brokers of one CA, or 500 with a self-signed certificate each.

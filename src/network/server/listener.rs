@@ -21,9 +21,9 @@ use super::login::LoginState;
 use super::metrics::{METRICS, Stats};
 use super::security::ListenerSecurity;
 use super::threads;
-use crate::config::{self, jvm};
-use crate::net::bind::{Binding, warn_of_hidden_ipv6};
-use crate::net::{Stream, Tls};
+use kraftd_config::jvm;
+use kraftd_security::transport::bind::{Binding, warn_of_hidden_ipv6};
+use kraftd_security::transport::{Stream, Tls};
 
 /// The pause after the system refused a connection, mostly for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -56,8 +56,8 @@ pub(crate) struct Shared<S> {
 
 /// Binds a listener as the JVM that it replaces would.
 pub(crate) async fn bind(
-    listener: &config::Listener,
-    sockets: &config::Sockets,
+    listener: &kraftd_config::Listener,
+    sockets: &kraftd_config::Sockets,
     security: ListenerSecurity,
 ) -> io::Result<BoundListener> {
     let endpoint = &listener.endpoint;
@@ -87,7 +87,7 @@ pub(crate) async fn bind(
     })
 }
 
-fn listen(socket: TcpSocket, sockets: &config::Sockets) -> io::Result<TcpListener> {
+fn listen(socket: TcpSocket, sockets: &kraftd_config::Sockets) -> io::Result<TcpListener> {
     // Connections inherit these three options.
     socket.set_keepalive(true)?;
     if let Some(bytes) = sockets.send_buffer_bytes {
@@ -369,10 +369,10 @@ pub(super) mod tests {
     use tokio::task::JoinHandle;
 
     use super::*;
-    use crate::config::SecurityProtocol;
     use crate::server::OpenFiles;
     use crate::server::connection::{Cost, Response};
     use crate::server::limits::budget::Budget;
+    use kraftd_config::SecurityProtocol;
 
     /// Responds with the frame itself; panics when it starts with `p`.
     struct Echo;
@@ -405,8 +405,8 @@ pub(super) mod tests {
         }
     }
 
-    pub(crate) fn sockets() -> config::Sockets {
-        config::Sockets {
+    pub(crate) fn sockets() -> kraftd_config::Sockets {
+        kraftd_config::Sockets {
             request_bytes_max: 100 << 20,
             queued_requests_max: 500,
             queued_request_bytes_max: None,
@@ -422,9 +422,9 @@ pub(super) mod tests {
         }
     }
 
-    pub(crate) fn loopback(host: Option<&str>) -> config::Listener {
-        config::Listener {
-            endpoint: config::Endpoint {
+    pub(crate) fn loopback(host: Option<&str>) -> kraftd_config::Listener {
+        kraftd_config::Listener {
+            endpoint: kraftd_config::Endpoint {
                 name: "CONTROLLER".to_owned(),
                 host: host.map(str::to_owned),
                 port: 0,

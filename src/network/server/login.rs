@@ -18,10 +18,12 @@ use kraftd_core::types::{OneLine, Principal, Timestamp, quote};
 use tokio::time::Instant;
 
 use super::closing::Closing;
-use crate::auth::{Login, LoginError, Mechanisms, ScramLogin, ServerExchange, ServerStep};
-use crate::net::{aside, wall_clock};
 use crate::wire::api_table;
 use crate::wire::frame::API_VERSIONS_KEY;
+use kraftd_security::auth::{
+    Login, LoginError, Mechanisms, ScramLogin, ServerExchange, ServerStep,
+};
+use kraftd_security::transport::{aside, wall_clock};
 
 /// The API key of SaslHandshake.
 pub(crate) const HANDSHAKE_KEY: i16 = 17;
@@ -284,8 +286,8 @@ pub(crate) fn log_success(address: SocketAddr, listener: &str, state: &LoginStat
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::NoCredentials;
-    use crate::config::Scope;
+    use kraftd_config::Scope;
+    use kraftd_security::auth::NoCredentials;
 
     #[tokio::test]
     async fn token_is_checked_aside() {

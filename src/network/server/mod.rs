@@ -47,7 +47,6 @@ use self::limits::dynamic_limits::DynamicLimits;
 use self::limits::{ConnectionLimits, Limits};
 use self::listener::{BoundListener, Shared};
 use self::security::Security;
-use crate::config;
 pub use crate::open_files::OpenFiles;
 
 /// The longest time from the first byte of a frame to the last.
@@ -57,8 +56,8 @@ const FRAME_TIME_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Listening {
     bound: Vec<BoundListener>,
-    sockets: config::Sockets,
-    providers: config::Provided,
+    sockets: kraftd_config::Sockets,
+    providers: kraftd_config::Provided,
     files: OpenFiles,
     /// `max.connections.per.ip.overrides`, resolved.
     overrides: HashMap<IpAddr, u32>,
@@ -108,8 +107,8 @@ impl std::error::Error for BindError {}
 /// # Errors
 /// The first listener that cannot be opened.
 pub async fn bind<'a>(
-    listeners: impl Iterator<Item = &'a config::Listener>,
-    sockets: &config::Sockets,
+    listeners: impl Iterator<Item = &'a kraftd_config::Listener>,
+    sockets: &kraftd_config::Sockets,
     files: OpenFiles,
     security: Security,
 ) -> Result<Listening, BindError> {
@@ -129,7 +128,7 @@ pub async fn bind<'a>(
     Ok(Listening {
         bound,
         sockets: sockets.clone(),
-        providers: config::Provided::default(),
+        providers: kraftd_config::Provided::default(),
         files,
         overrides: limits::hosts::resolve_limits(&overrides).await,
     })
@@ -138,7 +137,7 @@ pub async fn bind<'a>(
 impl Listening {
     /// Sets the config providers that resolve the variables in dynamic connection limits.
     #[must_use]
-    pub fn with_providers(self, providers: config::Provided) -> Self {
+    pub fn with_providers(self, providers: kraftd_config::Provided) -> Self {
         Self { providers, ..self }
     }
 
@@ -218,7 +217,7 @@ async fn run_listener(
     listener::run(bound, shared, stop).await;
 }
 
-fn connection_limits(sockets: &config::Sockets) -> ConnectionLimits {
+fn connection_limits(sockets: &kraftd_config::Sockets) -> ConnectionLimits {
     let frame_bytes_max = sockets.request_bytes_max as usize;
     let idle_max = sockets.idle_ms_max.map(Duration::from_millis);
     ConnectionLimits {

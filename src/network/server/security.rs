@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::login::SaslListener;
-use crate::auth::oauth::{MECHANISM as OAUTHBEARER, TokenSource, Validator};
-use crate::auth::{ClientLogin, Credentials, Mechanisms};
 use crate::client::Outgoing;
-use crate::config::{Config, Endpoint, Finding};
-use crate::net::{SelfTest, Tls, oauth};
+use kraftd_config::{Config, Endpoint, Finding};
+use kraftd_security::auth::oauth::{MECHANISM as OAUTHBEARER, TokenSource, Validator};
+use kraftd_security::auth::{ClientLogin, Credentials, Mechanisms};
+use kraftd_security::transport::{SelfTest, Tls, oauth};
 
 /// The security settings of all connections.
 #[derive(Clone, Default)]

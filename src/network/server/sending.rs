@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::closing::Closing;
 use super::limits::ConnectionLimits;
 use super::limits::budget::{FREE_BYTES, Reservation, Stalled, WaitError, wait_for};
-use crate::storage::threads::FilePart;
+use kraftd_storage::threads::FilePart;
 
 /// How much of a file is read at a time for TLS, which needs as much again for the encrypted bytes.
 const PIECE_BYTES: usize = 32 << 10;

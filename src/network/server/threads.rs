@@ -9,7 +9,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
-use crate::net::aside;
+use kraftd_security::transport::aside;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Threads {
@@ -71,7 +71,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::net::aside::Runtimes;
+    use kraftd_security::transport::aside::Runtimes;
 
     #[test]
     fn quorum_is_served_while_a_crowd_blocks_all_bulk_threads() {

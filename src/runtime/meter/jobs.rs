@@ -12,8 +12,8 @@ use kraftd_diagnosis::facts::meter::job::{
     FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, OwnTopic, PartitionProbe, QueriedOffsets,
     Task, TransactionOffsets,
 };
-use kraftd_shell::client::brokers::{Edge, Pool, Target};
-use kraftd_shell::client::catch_panic;
+use kraftd_network::client::brokers::{Edge, Pool, Target};
+use kraftd_network::client::catch_panic;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use kraftd_config::keys::BROKER_CLIENT_LISTENER;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::safeguards::{
     SafeguardPolicy, SickBrokerAction, StaticConfigSource as _,
@@ -20,16 +21,15 @@ use kraftd_diagnosis::facts::meter::job::{Job, MeterOptions, Outcome, TICK_MS};
 use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::{report, settings};
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::Pool;
-use kraftd_shell::config::keys::BROKER_CLIENT_LISTENER;
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::brokers::Pool;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
 use super::{clock, thread};
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 const TICK: Duration = Duration::from_millis(TICK_MS);
 /// The number of ticks after which a node publishes its readings.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use kraftd_core::controller::safeguards::BrokerMonitor;
 use kraftd_diagnosis::Fact;
-use kraftd_shell::client::brokers::{Pool, Rounds};
+use kraftd_network::client::brokers::{Pool, Rounds};
 use tokio::time::{Instant, sleep};
 
-use crate::observer::source::live::{Live, Sampled};
+use crate::inspection::source::live::{Live, Sampled};
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// The time between two warnings about brokers that cannot be queried.

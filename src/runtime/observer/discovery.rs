@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use anyhow::bail;
 use kraftd_common::{Failure, FailureKind};
+use kraftd_config::HostPort;
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::ErrorCode;
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::peer::{Cluster, Connection, PeerError, visit};
-use kraftd_shell::config::HostPort;
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::peer::{Cluster, Connection, PeerError, visit};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::fallback::Standby;
 use super::home::Home;
 use super::{Observer, PAUSE};
-use crate::observer::clients::brokers;
+use crate::inspection::clients::brokers;
 use crate::runtime::monitor::Monitor;
 
 const WAITING: &str = "Waiting for a broker to respond";

@@ -9,18 +9,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kraftd_common::{Failure, FailureKind};
+use kraftd_config::HostPort;
 use kraftd_core::node::PeerAnswer;
 use kraftd_core::raft::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, QuorumState, RaftError, Request, Response,
 };
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid};
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::peer::Connection;
-use kraftd_shell::config::HostPort;
-use kraftd_shell::storage::copy::{CopiedSegment, CopiedSnapshot};
-use kraftd_shell::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use kraftd_shell::storage::snapshot::{self, SnapshotFile, SnapshotWriter};
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::peer::Connection;
+use kraftd_storage::copy::{CopiedSegment, CopiedSnapshot};
+use kraftd_storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
+use kraftd_storage::snapshot::{self, SnapshotFile, SnapshotWriter};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

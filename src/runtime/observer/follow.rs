@@ -11,10 +11,10 @@ use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::types::{Offset, Timestamp};
 use tokio::sync::{oneshot, watch};
 
-use crate::observer::history::feed::Event;
-use crate::observer::source::events::{self, Span};
-use crate::observer::source::live::Live;
-use crate::observer::source::past::{self, At, Target};
+use crate::inspection::history::feed::Event;
+use crate::inspection::source::events::{self, Span};
+use crate::inspection::source::live::Live;
+use crate::inspection::source::past::{self, At, Target};
 use crate::runtime::feed::Reader;
 
 /// The file with the first offset whose events are not printed yet.

@@ -6,16 +6,16 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use anyhow::anyhow;
+use kraftd_config::HostPort;
 use kraftd_core::types::{NodeId, Uuid};
-use kraftd_shell::config::HostPort;
-use kraftd_shell::storage::MetaProperties;
-use kraftd_shell::storage::directory::{PARTITION_DIR, random_id};
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use kraftd_shell::storage::fs::lock::DirLock;
-use kraftd_shell::storage::reader::Source;
+use kraftd_storage::MetaProperties;
+use kraftd_storage::directory::{PARTITION_DIR, random_id};
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::formats::quorum_state::QUORUM_STATE_FILE;
+use kraftd_storage::fs::lock::DirLock;
+use kraftd_storage::reader::Source;
 
-use crate::observer::http::TOKEN_FILE;
+use crate::inspection::http::TOKEN_FILE;
 
 /// The file that marks the directory of an observer. It lists the known controllers, a host and a
 /// port in each line.

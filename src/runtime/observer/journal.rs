@@ -11,8 +11,8 @@ use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
 use kraftd_core::types::format::age_ms;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
-use kraftd_shell::storage::copy::CopiedSegment;
-use kraftd_shell::storage::snapshot::SnapshotWriter;
+use kraftd_storage::copy::CopiedSegment;
+use kraftd_storage::snapshot::SnapshotWriter;
 use tempfile::TempDir;
 
 /// The id of the snapshot with the first state. A log from offset 0 would claim the whole history.

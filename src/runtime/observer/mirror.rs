@@ -10,13 +10,13 @@ use kraftd_core::raft::QuorumState;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::format::age_ms;
 use kraftd_core::types::{Instant, Now, Offset, OffsetAndEpoch, Timestamp};
-use kraftd_shell::storage::copy::{self, Comparison, Content, LogCopy};
-use kraftd_shell::storage::formats::meta_properties::META_PROPERTIES_FILE;
-use kraftd_shell::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use kraftd_shell::storage::listing::Location;
-use kraftd_shell::storage::named::NamedPath;
-use kraftd_shell::storage::reader::Tail;
-use kraftd_shell::storage::{MetaProperties, StorageFault};
+use kraftd_storage::copy::{self, Comparison, Content, LogCopy};
+use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
+use kraftd_storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
+use kraftd_storage::listing::Location;
+use kraftd_storage::named::NamedPath;
+use kraftd_storage::reader::Tail;
+use kraftd_storage::{MetaProperties, StorageFault};
 
 use crate::runtime::snapshot;
 

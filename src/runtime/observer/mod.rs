@@ -23,14 +23,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
 use kraftd_common::FailureKind;
+use kraftd_config::keys::BROKER_CLIENT_CONFIG;
 use kraftd_core::controller::Settings;
 use kraftd_core::image::Image;
 use kraftd_core::node::{Event, Node};
 use kraftd_core::types::{NodeId, Offset};
-use kraftd_shell::client::{PeerSettings, Peers};
-use kraftd_shell::config::keys::BROKER_CLIENT_CONFIG;
-use kraftd_shell::storage::FaultKind;
-use kraftd_shell::storage::directory::{OpenedDirectories, PARTITION_DIR};
+use kraftd_network::client::{PeerSettings, Peers};
+use kraftd_storage::FaultKind;
+use kraftd_storage::directory::{OpenedDirectories, PARTITION_DIR};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
@@ -43,9 +43,9 @@ use super::client::Client;
 use super::core::{Core, CoreSender, End};
 use super::monitor::Monitor;
 use super::parts::{self, FirstImage};
-use super::shell::{self, Shell};
+use super::process::{self, Process};
 use super::{credentials, peers, progress, snapshot, stderr};
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 
 /// The first backoff between two attempts to find the cluster, and the interval between two checks
 /// of the directory.
@@ -102,12 +102,12 @@ impl Observer {
     /// # Errors
     /// Why the observer cannot start, or why it had to stop.
     pub fn run(self) -> anyhow::Result<Option<Offset>> {
-        shell::run(|shell| self.serve(shell))?
+        process::run(|process| self.serve(process))?
     }
 
-    async fn serve(mut self, mut shell: Shell) -> anyhow::Result<Option<Offset>> {
+    async fn serve(mut self, mut process: Process) -> anyhow::Result<Option<Offset>> {
         if let Some(path) = &self.source {
-            return self.mirror(path, shell).await.map(|()| None);
+            return self.mirror(path, process).await.map(|()| None);
         }
 
         let dir = self.dir.clone();
@@ -126,9 +126,9 @@ impl Observer {
         let monitor = self.start_monitor()?;
         let published = Arc::clone(&self.client.secured.published);
         let live = Arc::new(Live::new(published, dir.join(PARTITION_DIR)));
-        let standby = self.start_fallback(&live, &monitor, shell.clock).await?;
+        let standby = self.start_fallback(&live, &monitor, process.clock).await?;
         tokio::select! {
-            _ = shell.signals.stop.received() => return Ok(None),
+            _ = process.signals.stop.received() => return Ok(None),
             result = self.await_broker(&monitor) => result?,
         }
 
@@ -138,10 +138,10 @@ impl Observer {
         sickness::spawn(&self.client, self.brokers.take(), &live);
 
         let cluster_id = tokio::select! {
-            _ = shell.signals.stop.received() => return Ok(None),
+            _ = process.signals.stop.received() => return Ok(None),
             found = self.find_cluster(&home, &monitor, standby.as_ref(), why_hidden) => found?,
         };
-        self.follow_log(home, shell, &live, &monitor, &cluster_id)
+        self.follow_log(home, process, &live, &monitor, &cluster_id)
             .await
     }
 
@@ -167,7 +167,7 @@ impl Observer {
     async fn follow_log<'a>(
         &'a self,
         mut home: Home<'a>,
-        mut shell: Shell,
+        mut process: Process,
         live: &Arc<Live>,
         monitor: &Monitor,
         cluster_id: &str,
@@ -180,7 +180,7 @@ impl Observer {
                 let why = "Looking for the quorum leader to copy its metadata log";
                 monitor.set_obstacle(Some(why));
                 let copied = tokio::select! {
-                    _ = shell.signals.stop.received() => return Ok(None),
+                    _ = process.signals.stop.received() => return Ok(None),
                     copied = self.download(&home, cluster_id, self.copies_once) => copied,
                 };
                 match copied {
@@ -192,9 +192,9 @@ impl Observer {
             }
 
             monitor.set_obstacle(None);
-            let running = self.start(&home, &shell, live, monitor).await?;
+            let running = self.start(&home, &process, live, monitor).await?;
             monitor.set_obstacle(Some("Waiting for a leader to send the metadata log"));
-            let cause = self.supervise(running, &home, &mut shell, live, monitor);
+            let cause = self.supervise(running, &home, &mut process, live, monitor);
             match cause.await? {
                 Cause::Stopped => return Ok(None),
                 Cause::Copied => {
@@ -248,14 +248,14 @@ impl Observer {
     async fn open(
         &self,
         home: &Home<'_>,
-        shell: &Shell,
+        process: &Process,
         core: &CoreSender,
     ) -> anyhow::Result<OpenedDirectories> {
         tracing::info!("opening {}", self.dir.display());
 
         // An observer has no vote to lose.
-        let options = shell::directories(&self.client.config, None, Default::default());
-        let opened = match shell::open(options.clone(), core, &shell.thread).await? {
+        let options = process::directories(&self.client.config, None, Default::default());
+        let opened = match process::open(options.clone(), core, &process.thread).await? {
             Err(fault) if matches!(fault.kind, FaultKind::Damaged | FaultKind::Missing) => {
                 let path = fault.path.display();
                 tracing::warn!("{path} is damaged or missing; fetching the metadata again");
@@ -265,7 +265,7 @@ impl Observer {
                 if let Err(why) = self.download(home, &cluster_id, false).await {
                     tracing::info!("{NO_HISTORY}: {why:#}");
                 }
-                shell::open(options, core, &shell.thread).await?
+                process::open(options, core, &process.thread).await?
             }
             opened => opened,
         };
@@ -275,17 +275,17 @@ impl Observer {
     async fn start(
         &self,
         home: &Home<'_>,
-        shell: &Shell,
+        process: &Process,
         live: &Arc<Live>,
         monitor: &Monitor,
     ) -> anyhow::Result<Running> {
         let config = &self.client.config;
         let (sender, messages) = CoreSender::new();
-        let opened = self.open(home, shell, &sender).await?;
+        let opened = self.open(home, process, &sender).await?;
 
         let newest = opened.recovered.snapshots.last().copied();
         let dir = live.dir().to_path_buf();
-        let loaded = shell.thread.run(move || match newest {
+        let loaded = process.thread.run(move || match newest {
             Some(id) => snapshot::load(&dir, id, true),
             None => Ok((Image::empty(), None)),
         });
@@ -303,7 +303,7 @@ impl Observer {
             own_log,
         };
 
-        let parts = parts::build(config, &opened, first, &HashMap::new(), shell.clock, None)?;
+        let parts = parts::build(config, &opened, first, &HashMap::new(), process.clock, None)?;
         log_start(config.node_id, &opened);
         let settings = Arc::new(parts.settings.clone());
         let node = Node::observer(parts, skipped_records);
@@ -314,7 +314,14 @@ impl Observer {
 
         let peers = peers::connect(peer_settings.clone(), None, &opened.cluster_id, &sender);
         let committed = opened.recovered.commit.unwrap_or_default().offset;
-        let core = Core::new(node, sender, live.clone(), shell.clock, opened.disk, peers);
+        let core = Core::new(
+            node,
+            sender,
+            live.clone(),
+            process.clock,
+            opened.disk,
+            peers,
+        );
 
         let report: fn(&str) = if self.copies_once {
             // Commands that copy the log do not enable logging, and show progress only in a
@@ -332,7 +339,7 @@ impl Observer {
         Ok(Running {
             sender: core.sender.clone(),
             peers: Arc::clone(&core.peers),
-            ended: shell.thread.run(move || core.run(&messages)),
+            ended: process.thread.run(move || core.run(&messages)),
             readers,
             printed,
         })
@@ -371,7 +378,7 @@ impl Observer {
         &self,
         mut node: Running,
         home: &Home<'_>,
-        shell: &mut Shell,
+        process: &mut Process,
         live: &Live,
         monitor: &Monitor,
     ) -> anyhow::Result<Cause> {
@@ -397,8 +404,8 @@ impl Observer {
 
             let printed = async { Some(node.printed.as_mut()?.await) };
             tokio::select! {
-                _ = shell.signals.stop.received() => break Ok(Cause::Stopped),
-                _ = shell.signals.snapshot.recv() => {
+                _ = process.signals.stop.received() => break Ok(Cause::Stopped),
+                _ = process.signals.snapshot.recv() => {
                     node.sender.send(Event::SnapshotRequested);
                 }
                 _ = commits.changed(), if !is_current => {}
@@ -426,7 +433,7 @@ impl Observer {
 
         drop(node.readers);
         if !node.ended.is_terminated() {
-            let _ = shell::stop(&node.sender, node.ended).await;
+            let _ = process::stop(&node.sender, node.ended).await;
         }
         await_lines(node.printed).await?;
         cause

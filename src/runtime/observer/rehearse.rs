@@ -11,9 +11,9 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::observer::source::follower::{LogFollower, Read};
-use crate::observer::source::live::Live;
-use crate::observer::source::rehearsal::{self, silently};
+use crate::inspection::source::follower::{LogFollower, Read};
+use crate::inspection::source::live::Live;
+use crate::inspection::source::rehearsal::{self, silently};
 use crate::runtime::thread;
 
 const PAUSE: Duration = Duration::from_secs(1);

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_common::Failure;
+use kraftd_config::HostPort;
+use kraftd_config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
 use kraftd_core::controller::safeguards::SickBrokerAction;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::NodeId;
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::config::HostPort;
-use kraftd_shell::config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
+use kraftd_network::client::PeerSettings;
 use tokio::time::sleep;
 
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 use crate::runtime::client::Client;
 use crate::runtime::client_reload;
 use crate::runtime::logins::broker_client;

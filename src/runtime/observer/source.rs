@@ -13,23 +13,23 @@ use anyhow::{Context as _, anyhow, bail};
 use kraftd_core::node::{FollowedFilesState, PublishedState, Status};
 use kraftd_core::raft::RoleName;
 use kraftd_core::types::{Instant, Now, Offset};
-use kraftd_shell::net::kubernetes;
-use kraftd_shell::storage::copy;
-use kraftd_shell::storage::directory::PARTITION_DIR;
-use kraftd_shell::storage::fs::lock::DirLock;
-use kraftd_shell::storage::listing::Location;
-use kraftd_shell::storage::reader::Source;
+use kraftd_security::transport::kubernetes;
+use kraftd_storage::copy;
+use kraftd_storage::directory::PARTITION_DIR;
+use kraftd_storage::fs::lock::DirLock;
+use kraftd_storage::listing::Location;
+use kraftd_storage::reader::Source;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::home::{self, Home};
 use super::mirror::{Mirror, Original, Progress};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
-use crate::observer::source::live::Live;
+use crate::inspection::source::live::Live;
 use crate::runtime::clock::Clock;
 use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
-use crate::runtime::shell::Shell;
+use crate::runtime::process::Process;
 
 const PANIC: &str = "Stopped: the copy of the log panicked, which is a bug";
 
@@ -168,14 +168,14 @@ impl Observer {
         }
     }
 
-    pub(super) async fn mirror(&self, path: &Path, mut shell: Shell) -> anyhow::Result<()> {
+    pub(super) async fn mirror(&self, path: &Path, mut process: Process) -> anyhow::Result<()> {
         let config = &self.client.config;
         // The token must not end up in a directory of the node.
         let foreign = [&self.client.foreign_dirs[..], &[path.to_path_buf()]].concat();
         Home::check(&self.dir, &foreign)?;
         let monitor = self.start_monitor()?;
         let source = tokio::select! {
-            _ = shell.signals.stop.received() => return Ok(()),
+            _ = process.signals.stop.received() => return Ok(()),
             found = self.await_source(path, &monitor) => found?,
         };
 
@@ -193,7 +193,7 @@ impl Observer {
         let version = crate::version::VERSION;
         let shown = path.display();
         tracing::info!("kraftd {version} observes cluster.id={cluster_id} in {shown}");
-        let started = shell.clock.now().wall;
+        let started = process.clock.now().wall;
         let status = Status {
             started_at: started,
             leader_since: started,
@@ -213,22 +213,22 @@ impl Observer {
             let source = source.clone();
             let retention = parts::retention(config);
             let open = move || Mirror::open(source, &dir, end, retention);
-            let opened = shell.thread.run(open).await.map_err(|_| anyhow!(PANIC))?;
+            let opened = process.thread.run(open).await.map_err(|_| anyhow!(PANIC))?;
 
             let mut publisher = Publisher {
                 mirror: opened?,
                 live: Arc::new(live),
-                clock: shell.clock,
+                clock: process.clock,
                 status: status.clone(),
                 grown_at: None,
             };
             publisher.live.publish(Arc::new(PublishedState::empty()));
-            publisher.publish(shell.clock.now(), None);
+            publisher.publish(process.clock.now(), None);
 
             let readers = monitor.serve(&publisher.live, Arc::clone(&settings), |_| ())?;
             let is_first = end == Mirror::ALL;
             until = self
-                .run_mirror(publisher, readers, is_first, &mut shell)
+                .run_mirror(publisher, readers, is_first, &mut process)
                 .await?;
         }
         Ok(())
@@ -240,13 +240,13 @@ impl Observer {
         publisher: Publisher,
         readers: watch::Sender<()>,
         mut checks_start: bool,
-        shell: &mut Shell,
+        process: &mut Process,
     ) -> anyhow::Result<Option<Offset>> {
         let live = Arc::clone(&publisher.live);
         let (running, stop) = channel();
         let mut printed = self.start_readers(&live, publisher.mirror.end(), &readers)?;
         let mut commits = live.commits();
-        let mut ended = shell.thread.run(move || publisher.run(&stop));
+        let mut ended = process.thread.run(move || publisher.run(&stop));
 
         let conflict = loop {
             let is_current = live.published().is_current;
@@ -260,7 +260,7 @@ impl Observer {
 
             let has_printed = async { Some(printed.as_mut()?.await) };
             tokio::select! {
-                _ = shell.signals.stop.received() => break None,
+                _ = process.signals.stop.received() => break None,
                 _ = commits.changed(), if !is_current => {}
                 end = &mut ended => break end.map_err(|_| anyhow!(PANIC))?,
                 Some(_) = has_printed => return self.printing_outcome().map(|()| None),
@@ -282,13 +282,13 @@ impl Observer {
 
         // The lines can be taken back only after the printing has ended.
         let dir = self.dir.clone();
-        let mut done = shell.thread.run(move || {
+        let mut done = process.thread.run(move || {
             let _ = printed.blocking_recv();
             follow.take_back(&dir, offset)
         });
         tokio::select! {
             done = &mut done => done.map_err(|_| anyhow!(PANIC))?.map(|()| conflict),
-            _ = shell.signals.stop.received() => match timeout(PRINT_TIMEOUT, done).await {
+            _ = process.signals.stop.received() => match timeout(PRINT_TIMEOUT, done).await {
                 Ok(_) => Ok(None),
                 // The core thread waits for the reader of stdout.
                 Err(_) => crate::runtime::stderr::exit(1),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kraftd_core::node::Status;
 use kraftd_core::raft::{DownloadProgress, PeerName, RoleName};
 use kraftd_core::types::Offset;
-use kraftd_shell::client::PeerStatus;
+use kraftd_network::client::PeerStatus;
 
 use crate::runtime::clock::milliseconds;
 

@@ -12,7 +12,7 @@ use super::gssapi;
 use super::jaas::{Entry, hidden};
 use super::mechanisms::{self, Mechanism};
 use super::{ClientExchange, SaslClientError, oauth, plain, scram};
-use crate::config::{Finding, Scope, Severity};
+use kraftd_config::{Finding, Scope, Severity};
 
 const MECHANISM: &str = "sasl.mechanism.controller.protocol";
 const HANDLER: &str = "sasl.client.callback.handler.class";
@@ -126,7 +126,7 @@ impl ClientLogin {
     }
 
     /// The mechanism and the user, if these are the credentials of a SCRAM user.
-    pub(crate) fn scram_user(&self) -> Option<(ScramMechanism, &str)> {
+    pub fn scram_user(&self) -> Option<(ScramMechanism, &str)> {
         match &self.credential {
             Credential::Scram { mechanism, .. } => Some((*mechanism, self.user()?)),
             _ => None,
@@ -134,7 +134,7 @@ impl ClientLogin {
     }
 
     /// Whether a server with the SCRAM credential `stored` would accept the password.
-    pub(crate) fn has_password_of(&self, stored: &ScramCredential) -> bool {
+    pub fn has_password_of(&self, stored: &ScramCredential) -> bool {
         match &self.credential {
             Credential::Scram {
                 mechanism,

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use kraftd_core::types::quote;
 
 use super::{finding, oauth};
-pub use crate::config::jaas::{Entry, parse};
-use crate::config::jaas::{KEY, PROPERTY};
-use crate::config::{Finding, Scope, Severity};
+pub use kraftd_config::jaas::{Entry, parse};
+use kraftd_config::jaas::{KEY, PROPERTY};
+use kraftd_config::{Finding, Scope, Severity};
 
 pub(super) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
@@ -106,8 +106,8 @@ pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::jaas::File;
-    use crate::config::jvm::Options;
+    use kraftd_config::jaas::File;
+    use kraftd_config::jvm::Options;
 
     /// The entry of a mechanism on the listener CONTROLLER, with this file.
     fn found(text: &str, module: &str, is_for_client: bool) -> Result<Entry, String> {

@@ -10,7 +10,7 @@ use kraftd_core::types::scram::ScramMechanism;
 use super::gssapi;
 use super::jaas::{self, Entry, hidden};
 use super::{Credentials, JAVA_PLUGIN, ServerExchange, finding, oauth, plain, scram};
-use crate::config::{Finding, Scope, Severity};
+use kraftd_config::{Finding, Scope, Severity};
 
 const ENABLED: &str = "sasl.enabled.mechanisms";
 

@@ -25,7 +25,7 @@ use kraftd_core::types::{Principal, Timestamp};
 pub use mechanisms::Mechanisms;
 pub use scram::is_scram_password;
 
-use crate::config::{Finding, FindingKind, Severity};
+use kraftd_config::{Finding, FindingKind, Severity};
 
 /// The rule that a config breaks if it names a class other than Kafka's own.
 const JAVA_PLUGIN: &str = "is a Java plugin, which cannot run in kraftd";

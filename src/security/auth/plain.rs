@@ -207,7 +207,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(crate::tests::seeded_config())]
+        #![proptest_config(kraftd_test_support::seeded_config())]
 
         #[test]
         fn client_logs_in_with_its_own_password_only(password in "[^\0]+", other in "[^\0]+") {

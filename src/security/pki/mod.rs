@@ -1,7 +1,7 @@
 //! The parsers of certificates, keystores and private keys: X.509, DER, PEM, PKCS#12 and JKS.
 //!
 //! What they read decides who is authenticated, and as which principal. They can be audited alone:
-//! this module imports no other module of the shell, does no IO, reads no clock and writes no log.
+//! this module imports no other module of its crate, does no IO, reads no clock and writes no log.
 //!
 //! # Interface
 //!

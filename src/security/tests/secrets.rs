@@ -11,9 +11,9 @@ use kraftd_core::types::Timestamp;
 use crate::auth::oauth::{HttpUrl, KeySet, Request, TokenSource};
 use crate::auth::tests::entry;
 use crate::auth::{ClientLogin, LoginError, Mechanisms, NoCredentials, ServerStep};
-use crate::config::Scope;
-use crate::net::Tls;
-use crate::net::http::HttpError;
+use crate::transport::Tls;
+use crate::transport::http::HttpError;
+use kraftd_config::Scope;
 
 const SECRET: &str = "Tea4Two";
 const NOW: Timestamp = Timestamp(1_000_000);

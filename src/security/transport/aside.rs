@@ -59,14 +59,12 @@ impl Runtimes {
 }
 
 /// Runs `work` on other threads if this one serves the quorum. Dropping the future ends the work.
-pub(crate) async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
+pub async fn run<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
     run_on(&ASIDE, work).await
 }
 
 /// Like [`run`], for a connection with large requests or responses.
-pub(crate) async fn run_bulk<T: Send + 'static>(
-    work: impl Future<Output = T> + Send + 'static,
-) -> T {
+pub async fn run_bulk<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
     run_on(&BULK, work).await
 }
 
@@ -91,10 +89,11 @@ async fn run_on<T: Send + 'static>(
 }
 
 /// Whether `work` hands a task to other threads before it ends, if this one serves the quorum.
-#[cfg(test)]
-pub(crate) async fn is_used_by(work: impl Future) -> bool {
+/// The tests of this crate and of `kraftd-network` call it.
+pub async fn is_used_by(work: impl Future) -> bool {
     // No thread drives this runtime, so a task that is handed to it stays alive and can be counted.
-    let aside = Builder::new_current_thread().build().unwrap();
+    let aside = Builder::new_current_thread().build();
+    let aside = aside.expect("a runtime without IO always starts");
     ASIDE.set(Some(aside.handle().clone()));
     let handed = async {
         while aside.metrics().num_alive_tasks() == 0 {

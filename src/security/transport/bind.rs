@@ -7,7 +7,7 @@ use kraftd_core::types::HostPort;
 use rustix::net::sockopt;
 use tokio::net::TcpSocket;
 
-use crate::config::jvm::{IpVersions, PREFER_IPV4_STACK};
+use kraftd_config::jvm::{IpVersions, PREFER_IPV4_STACK};
 
 /// Linux lists the IPv6 addresses of the network namespace here, each as 32 hexadecimal digits.
 const IPV6_ADDRESSES_FILE: &str = "/proc/net/if_inet6";

@@ -21,8 +21,8 @@ use tokio::time::timeout;
 pub use super::http_error::{HttpError, TransportError};
 use super::location;
 use crate::auth::oauth::{HttpUrl, Proxies, Proxy, Trust};
-use crate::config::Scope;
-use crate::net::{Stream, Tls, TlsConfigError};
+use crate::transport::{Stream, Tls, TlsConfigError};
+use kraftd_config::Scope;
 
 /// The maximum size of a response or file; Kafka's limit for key sets.
 pub(super) const BYTES_MAX: usize = 512 * 1024;

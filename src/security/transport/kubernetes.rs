@@ -15,8 +15,8 @@ use serde_json::Value;
 use super::http::{Answer, Call, Client, HttpError};
 use super::tls::Tls;
 use crate::auth::oauth::HttpUrl;
-use crate::config::providers::kubernetes::{Data, Kind, Object, is_name};
-use crate::config::{Scope, read_text};
+use kraftd_config::providers::kubernetes::{Data, Kind, Object, is_name};
+use kraftd_config::{Scope, read_text};
 
 /// Where Kubernetes mounts the files of the service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";

@@ -15,8 +15,8 @@ use flate2::write::GzEncoder;
 use kraftd_common::{Failure, FailureKind};
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::storage::fs::{self, File, Mode, atomic};
-use crate::storage::named::NamedPath;
+use crate::fs::{self, File, Mode, atomic};
+use crate::named::NamedPath;
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The most entries that an archive may have. A backup has fewer than ten.

@@ -5,9 +5,9 @@ use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{self, File, Mode, atomic};
-use crate::storage::listing::sorted_names;
+use crate::fault::{IoContext as _, Result};
+use crate::fs::{self, File, Mode, atomic};
+use crate::listing::sorted_names;
 
 /// The user and the group that run a node.
 #[derive(Clone, Copy, Debug)]

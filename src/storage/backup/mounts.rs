@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs;
 
 /// The kernel's table of mounts. Comparing device numbers would not find every mount point, because
 /// a bind-mounted file can be on the same device as its directory.

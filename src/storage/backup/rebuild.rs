@@ -8,18 +8,18 @@ use kraftd_core::records::VersionedRecord;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp};
 
 use super::files::create_private_dirs;
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::formats::origin_file::LogOrigin;
-use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
-use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use crate::storage::fs::{self, File, atomic};
-use crate::storage::listing::PARTITION_DIR;
-use crate::storage::log::segment;
-use crate::storage::named::NamedPath;
-use crate::storage::reader::scan::decode_control_records;
-use crate::storage::reader::{Item, Source, Target};
-use crate::storage::snapshot::{self, SnapshotWriter};
+use crate::fault::{IoContext as _, Result};
+use crate::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::formats::origin_file::LogOrigin;
+use crate::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
+use crate::formats::quorum_state::{self, QUORUM_STATE_FILE};
+use crate::fs::{self, File, atomic};
+use crate::listing::PARTITION_DIR;
+use crate::log::segment;
+use crate::named::NamedPath;
+use crate::reader::scan::decode_control_records;
+use crate::reader::{Item, Source, Target};
+use crate::snapshot::{self, SnapshotWriter};
 
 /// The quorum as the metadata files record it.
 #[derive(Clone, Debug, Default)]

@@ -12,12 +12,12 @@ use rustix::io::Errno;
 use super::files::{Owner, copy_log, create_private_dirs, unused_path};
 use super::mounts::check_replaceable;
 use super::staged::{self, NewConfigFile, StagedConfig};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::fs::lock::DirLock;
-use crate::storage::fs::{self, atomic};
-use crate::storage::listing::{PARTITION_DIR, REPLACED_DIR_PREFIX, sorted_names};
+use crate::fault::{IoContext as _, Result};
+use crate::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::formats::quorum_state::QUORUM_STATE_FILE;
+use crate::fs::lock::DirLock;
+use crate::fs::{self, atomic};
+use crate::listing::{PARTITION_DIR, REPLACED_DIR_PREFIX, sorted_names};
 
 /// The name prefix of the folder with the log that is not in use: the new log before the swap, and
 /// the old log after it. The name ends with a number from 1 on.

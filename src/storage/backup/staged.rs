@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
 
 use super::files::{Owner, create_private_dirs, unused_path, write_private};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{self, atomic};
-use crate::storage::listing::REPLACED_DIR_PREFIX;
+use crate::fault::{IoContext as _, Result};
+use crate::fs::{self, atomic};
+use crate::listing::REPLACED_DIR_PREFIX;
 
 /// The extension of the new file until it is renamed into place.
 const NEW_EXTENSION: &str = "kraftd-new";

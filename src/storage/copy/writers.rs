@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
-use crate::storage::fault::{Result, StorageFault};
-use crate::storage::fs::{self, File, Mode, RemovablePath, atomic};
-use crate::storage::log::segment::log_path;
-use crate::storage::snapshot;
+use crate::fault::{Result, StorageFault};
+use crate::fs::{self, File, Mode, RemovablePath, atomic};
+use crate::log::segment::log_path;
+use crate::snapshot;
 
 /// A snapshot is copied in parts of this size.
 const BUFFER_BYTES: usize = 1 << 20;

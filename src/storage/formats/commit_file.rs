@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use super::slots;
-use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use crate::storage::fs::{File, Mode, atomic};
+use crate::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::fs::{File, Mode, atomic};
 
 /// The name of the file in the partition's directory.
 pub const COMMIT_FILE: &str = "kraftd-commit";

@@ -9,8 +9,8 @@ use std::path::Path;
 
 use kraftd_core::types::{Epoch, Offset};
 
-use crate::storage::fault::Result;
-use crate::storage::fs::atomic;
+use crate::fault::Result;
+use crate::fs::atomic;
 
 /// The name of the file in the partition's directory.
 pub(crate) const EPOCH_CHECKPOINT_FILE: &str = "leader-epoch-checkpoint";

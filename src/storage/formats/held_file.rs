@@ -12,8 +12,8 @@ use kraftd_core::raft::ProvenLoss;
 use kraftd_core::types::ids::{base64url, parse_base64url};
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey};
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::atomic;
 
 /// The name of the file in the partition's directory.
 pub(crate) const HELD_FILE: &str = "kraftd-held-replicas";
@@ -100,7 +100,7 @@ mod tests {
     use kraftd_core::types::Uuid;
 
     use super::*;
-    use crate::storage::tests::fixture;
+    use crate::tests::fixture;
 
     #[test]
     fn recorded_file_is_read_and_each_damage_is_noticed() {

@@ -10,8 +10,8 @@ use java_properties::{PropertiesIter, PropertiesWriter};
 use kraftd_core::types::ids::{base64url, parse_base64url};
 use kraftd_core::types::{NodeId, Uuid, quote};
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::{self, atomic};
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::{self, atomic};
 
 /// The name of the file in every log directory.
 pub const META_PROPERTIES_FILE: &str = "meta.properties";

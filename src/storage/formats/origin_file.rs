@@ -7,8 +7,8 @@ use std::path::Path;
 
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::atomic;
 
 /// The name of the file in the partition's directory.
 pub(crate) const ORIGIN_FILE: &str = "kraftd-origin";

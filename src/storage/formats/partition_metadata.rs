@@ -5,8 +5,8 @@ use std::path::Path;
 use kraftd_core::types::ids::{METADATA_TOPIC_ID, base64url, parse_base64url};
 use kraftd_core::types::{Uuid, quote};
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::atomic;
 
 /// The name of the file in the partition's directory.
 pub(crate) const PARTITION_METADATA_FILE: &str = "partition.metadata";

@@ -12,14 +12,14 @@ use kraftd_core::types::ids::{base64url, parse_base64url};
 use kraftd_core::types::{Epoch, NodeId, ReplicaKey, Uuid};
 use serde_json::{Map, Value, json};
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::atomic;
 
 /// The name of the file in the partition's directory.
 pub const QUORUM_STATE_FILE: &str = "quorum-state";
 
 /// The advice that ends a message about a missing or unreadable record of this node's vote.
-pub(in crate::storage) const LOST_VOTE_ADVICE: &str =
+pub(crate) const LOST_VOTE_ADVICE: &str =
     "kraftd can still start, and votes again as soon as that is safe.";
 
 /// The highest known `data_version`.

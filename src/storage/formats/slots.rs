@@ -4,8 +4,8 @@
 
 use std::path::Path;
 
-use crate::storage::fault::Result;
-use crate::storage::fs::atomic;
+use crate::fault::Result;
+use crate::fs::atomic;
 
 /// The size of a slot: one disk sector, so that a write of one slot cannot damage the other.
 pub(super) const SLOT_BYTES: usize = 512;

@@ -21,8 +21,8 @@ use kraftd_core::types::{Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
 use super::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
 use super::slots;
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{self, File, atomic};
+use crate::fault::{IoContext as _, Result};
+use crate::fs::{self, File, atomic};
 
 /// The name of the file in the partition's directory.
 pub const VOTE_FILE: &str = "kraftd-vote";

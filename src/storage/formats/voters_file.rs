@@ -11,8 +11,8 @@ use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::records::batch::{Batch, BatchBuilder};
 use kraftd_core::types::{Epoch, Offset, Timestamp};
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::atomic;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::atomic;
 
 /// The name of the file in the partition's directory.
 pub(crate) const VOTERS_FILE: &str = "kraftd-voters";

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::file::File;
 use super::mounted::{Kind, Mode};
 use super::paths;
-use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::fault::{FaultKind, IoContext as _, Result, StorageFault};
 
 /// Replaces the file at `path` atomically and durably: writes a temporary file, fsyncs it, renames
 /// it, and fsyncs the directory. As in Kafka, the temporary name ends with `.tmp`.
@@ -146,7 +146,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::storage::tests::NOT_FILES;
+    use crate::tests::NOT_FILES;
 
     #[test]
     fn replaced_file_is_complete_without_temporary() {

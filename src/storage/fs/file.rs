@@ -18,7 +18,7 @@ pub(crate) const FILE_MODE: u32 = 0o660;
 /// An open file with the operations of `std::fs::File`, which also works on a simulated file
 /// system.
 #[derive(Debug)]
-pub(crate) enum File {
+pub enum File {
     Real(std::fs::File),
     /// A file of a simulated file system, with the current position for [`io::Read`] and
     /// [`io::Write`].
@@ -87,7 +87,7 @@ impl File {
 
     /// The operating system's file, if this is an open one.
     #[cfg(target_os = "linux")]
-    pub(crate) const fn real(&self) -> Option<&std::fs::File> {
+    pub const fn real(&self) -> Option<&std::fs::File> {
         match self {
             Self::Real(file) => Some(file),
             Self::Mounted(..) | Self::Closed(_) => None,

@@ -17,7 +17,7 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 use super::file::{File, RemovablePath};
 use super::mounted::{Kind, Mode, is_simulated};
 use super::{atomic, paths};
-use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::fault::{FaultKind, IoContext as _, Result, StorageFault};
 
 /// The name of the lock file in a log directory.
 pub const LOCK_FILE: &str = ".lock";
@@ -182,7 +182,7 @@ mod tests {
         let lock = DirLock::acquire(dir.path()).unwrap();
         let path = dir.path().join(LOCK_FILE);
         let Ok(status) = run(&path) else {
-            return crate::tests::skip_test("python3");
+            return kraftd_test_support::skip_test("python3");
         };
         assert!(!status.success());
         drop(lock);
@@ -209,7 +209,7 @@ mod tests {
             .stdout(std::process::Stdio::piped())
             .spawn();
         let Ok(mut other) = other else {
-            return crate::tests::skip_test("python3");
+            return kraftd_test_support::skip_test("python3");
         };
         let mut line = [0; 4];
         std::io::Read::read_exact(other.stdout.as_mut().unwrap(), &mut line).unwrap();

@@ -16,10 +16,10 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 use super::index::{Index, index_paths};
 use super::segment::Segment;
 use super::{IndexFiles, Log, atomic, epoch_checkpoint, truncate_and_sync};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
-use crate::storage::fs;
-use crate::storage::listing::{checkpoint_id, checkpoint_name, offset_in_name, sorted_names};
+use crate::fault::{IoContext as _, Result};
+use crate::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use crate::fs;
+use crate::listing::{checkpoint_id, checkpoint_name, offset_in_name, sorted_names};
 
 /// Files that were renamed to `*.deleted`, and that the caller must delete later.
 #[derive(Debug, Default)]
@@ -188,9 +188,9 @@ mod tests {
     use kraftd_core::types::{SplitMix, Timestamp};
 
     use super::*;
-    use crate::storage::recovery::OpenOptions;
-    use crate::storage::snapshot::{self, SnapshotWriter};
-    use crate::storage::tests::{batch, contents, copy, first_of_epoch, open, options, vote};
+    use crate::recovery::OpenOptions;
+    use crate::snapshot::{self, SnapshotWriter};
+    use crate::tests::{batch, contents, copy, first_of_epoch, open, options, vote};
 
     /// Segments of about ten batches.
     fn small(dir: &Path) -> OpenOptions {
@@ -494,7 +494,7 @@ mod tests {
                 drop(Segment::open(&partition, at.offset, 0, &[]).unwrap());
                 for base in &bases[..gone] {
                     let mut ignored = Vec::new();
-                    let path = crate::storage::log::segment::log_path(&partition, *base);
+                    let path = crate::log::segment::log_path(&partition, *base);
                     match *base == at.offset {
                         true => std::fs::write(&path, b"").unwrap(),
                         false => retire(&path, &mut ignored).unwrap(),

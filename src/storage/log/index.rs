@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 use kraftd_core::records::batch::BatchHeader;
 use kraftd_core::types::Offset;
 
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{self, File};
+use crate::fault::{IoContext as _, Result};
+use crate::fs::{self, File};
 
 /// The index gets an entry after more than this many bytes of log, like Kafka's default
 /// `index.interval.bytes`.
@@ -223,7 +223,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::storage::tests::batch_at;
+    use crate::tests::batch_at;
 
     /// 100 batches of 500 bytes and more: an entry after more than 4096 bytes.
     fn filled(files: Option<&Path>) -> Index {

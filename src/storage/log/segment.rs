@@ -18,10 +18,9 @@ use tokio::time::Instant;
 
 use super::checked::CheckedRanges;
 use super::index::Entry;
-use crate::lock;
-use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use crate::storage::fs::{File, Mode};
-use crate::storage::reader::scan::read_at;
+use crate::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::fs::{File, Mode};
+use crate::reader::scan::read_at;
 
 /// The maximum size of a read, unless a single batch is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -181,11 +180,19 @@ impl Segment {
 
         let now = Instant::now();
         let mut range = first.start..end;
-        if !lock(&self.checked).contains(&range, now) {
+        if !self
+            .checked
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .contains(&range, now)
+        {
             let bytes = usize::try_from(end - first.start).unwrap_or(usize::MAX);
             let batches = self.read(first.start, end_offset, bytes)?;
             range.end = range.start + batches.len() as u64;
-            lock(&self.checked).add(range.clone(), now);
+            self.checked
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .add(range.clone(), now);
         }
         Ok(range)
     }

@@ -8,9 +8,9 @@ use kraftd_core::types::Offset;
 use super::file::MetadataFile;
 use super::scan::{BatchScan, ScanResult};
 use super::seek;
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::listing;
-use crate::storage::log::segment::log_path;
+use crate::fault::{IoContext as _, Result};
+use crate::listing;
+use crate::log::segment::log_path;
 
 /// A read stops adding batches once they have this many bytes in total.
 const READ_BYTES_MAX: usize = 1 << 20;

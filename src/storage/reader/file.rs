@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::scan::{BatchScan, ScanResult};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{File, atomic};
+use crate::fault::{IoContext as _, Result};
+use crate::fs::{File, atomic};
 
 /// Whether a metadata file is a log segment or a checkpoint, with its place in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct MetadataFile {
     pub role: Role,
     /// The size of the file when it was opened.
     pub bytes: u64,
-    pub(in crate::storage) file: File,
+    pub(crate) file: File,
     /// Whether this is the last segment and an up-to-date `kraftd-commit` gives a lower bound for
     /// its fsynced part. Only then may zeroed sectors followed by complete batches count as a torn
     /// write rather than as damage.
@@ -42,20 +42,14 @@ pub struct MetadataFile {
 
 impl MetadataFile {
     /// Opens a segment; `None` if it does not exist.
-    pub(in crate::storage) fn open_segment(
-        path: &Path,
-        base: Option<Offset>,
-    ) -> Result<Option<Self>> {
+    pub(crate) fn open_segment(path: &Path, base: Option<Offset>) -> Result<Option<Self>> {
         Self::open(path, |read_first_batch_position| Role::Segment {
             base: base.unwrap_or_else(|| read_first_batch_position().offset),
         })
     }
 
     /// Opens a checkpoint; `None` if it does not exist.
-    pub(in crate::storage) fn open_checkpoint(
-        path: &Path,
-        id: Option<OffsetAndEpoch>,
-    ) -> Result<Option<Self>> {
+    pub(crate) fn open_checkpoint(path: &Path, id: Option<OffsetAndEpoch>) -> Result<Option<Self>> {
         Self::open(path, |read_first_batch_position| Role::Checkpoint {
             id: id.unwrap_or_else(|| OffsetAndEpoch {
                 offset: Offset::ZERO,
@@ -107,7 +101,7 @@ impl MetadataFile {
     }
 
     /// The id of a checkpoint; a segment has none.
-    pub(in crate::storage) const fn id(&self) -> Option<OffsetAndEpoch> {
+    pub(crate) const fn id(&self) -> Option<OffsetAndEpoch> {
         match self.role {
             Role::Checkpoint { id } => Some(id),
             Role::Segment { .. } => None,

@@ -11,8 +11,8 @@ use super::file::{MetadataFile, Role};
 use super::source::{Source, SourceKind};
 use super::survey::{LogSurvey, survey};
 use super::walk::{Damage, DamageKind, Item, LogWalk, Walk};
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::snapshot;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::snapshot;
 
 /// The point in the log up to which a replay goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,8 +22,8 @@ use kraftd_core::records::batch::{
 use kraftd_core::records::control as wire;
 use kraftd_core::types::Offset;
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::File;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::File;
 
 /// How many bytes are read at a time, unless a batch is larger.
 const WINDOW_BYTES: u64 = 1 << 20;
@@ -300,9 +300,9 @@ mod tests {
     use kraftd_core::types::{Epoch, Offset, Timestamp};
 
     use super::*;
-    use crate::storage::FaultKind;
-    use crate::storage::fs::Mode;
-    use crate::storage::tests::{batch, write_file};
+    use crate::FaultKind;
+    use crate::fs::Mode;
+    use crate::tests::{batch, write_file};
 
     #[test]
     fn too_many_records_in_a_batch_are_rejected() {

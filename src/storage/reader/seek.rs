@@ -8,9 +8,9 @@ use kraftd_core::types::Offset;
 
 use super::file::MetadataFile;
 use super::scan::{BatchScan, ScanResult};
-use crate::storage::fs::{File, atomic};
-use crate::storage::log::index::Entry;
-use crate::storage::log::segment::log_path;
+use crate::fs::{File, atomic};
+use crate::log::index::Entry;
+use crate::log::segment::log_path;
 
 const ENTRY_BYTES: u64 = 8;
 
@@ -95,9 +95,9 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::storage::log::index::{Index, IndexFiles};
-    use crate::storage::reader::Cursor;
-    use crate::storage::tests::batch;
+    use crate::log::index::{Index, IndexFiles};
+    use crate::reader::Cursor;
+    use crate::tests::batch;
 
     const BASE: Offset = Offset(1_000);
     const BATCH_BYTES: usize = 100_000;

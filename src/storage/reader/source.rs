@@ -6,17 +6,17 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::file::MetadataFile;
 use super::walk::{LogWalk, Walk};
-use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
-use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::fs::{self, Kind};
-use crate::storage::listing::{
+use crate::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
+use crate::formats::quorum_state::QUORUM_STATE_FILE;
+use crate::fs::{self, Kind};
+use crate::listing::{
     self, Listing, PARTITION_DIR, checkpoint_id, checkpoint_name, offset_in_name,
 };
-use crate::storage::log::segment::log_path;
-use crate::storage::misplaced;
-use crate::storage::named::NamedPath;
-use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
+use crate::log::segment::log_path;
+use crate::misplaced;
+use crate::named::NamedPath;
+use crate::snapshot::bootstrap::BOOTSTRAP_FILE;
 
 /// How often to try to list a directory and open its files. An attempt fails if a listed file is
 /// deleted before it is opened.

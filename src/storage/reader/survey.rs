@@ -9,8 +9,8 @@ use super::file::MetadataFile;
 use super::seek::{self, BatchLocation};
 use super::source::Source;
 use super::walk::{Damage, Item, LogWalk};
-use crate::storage::fault::Result;
-use crate::storage::recovery::takeover::is_snapshot_ahead;
+use crate::fault::Result;
+use crate::recovery::takeover::is_snapshot_ahead;
 
 /// A range of consecutive valid batches, without damage or a gap.
 #[derive(Clone, Debug)]

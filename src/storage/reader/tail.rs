@@ -7,8 +7,8 @@ use kraftd_core::types::Offset;
 
 use super::file::MetadataFile;
 use super::scan::{BatchScan, ScanResult};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::log::segment::log_path;
+use crate::fault::{IoContext as _, Result};
+use crate::log::segment::log_path;
 
 /// A read stops adding batches once they span this many bytes.
 const READ_BYTES_MAX: u64 = 1 << 20;

@@ -19,8 +19,8 @@ use super::scan::{
     read_at,
 };
 use super::seek::BatchLocation;
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::File;
+use crate::fault::{IoContext as _, Result};
+use crate::fs::File;
 
 /// What a [`Walk`] returns: a valid batch, or the damage that it found.
 #[derive(Clone, Debug)]
@@ -103,7 +103,7 @@ pub struct Walk<'a> {
 impl<'a> Walk<'a> {
     /// Walks the first of `files`. For a segment, `epoch` is the epoch of the last batch in the
     /// previous segment.
-    pub(in crate::storage) fn new(files: &'a [MetadataFile], epoch: Option<Epoch>) -> Self {
+    pub(crate) fn new(files: &'a [MetadataFile], epoch: Option<Epoch>) -> Self {
         let file = &files[0];
         let (next_offset, frame) = match file.role {
             Role::Segment { base } => (base, None),

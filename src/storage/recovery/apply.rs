@@ -8,13 +8,13 @@ use tracing::{info, warn};
 
 use super::RecoveryPlan;
 use super::log::{ScannedLog, TornTail};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
-use crate::storage::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
-use crate::storage::fs::atomic;
-use crate::storage::log::segment::{Segment, log_path, truncate_and_sync};
-use crate::storage::log::{Log, SegmentLimits, remove_segment, write_producer_snapshot};
-use crate::storage::snapshot::{self, SnapshotFile};
+use crate::fault::{IoContext as _, Result};
+use crate::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
+use crate::formats::partition_metadata::{self, PARTITION_METADATA_FILE};
+use crate::fs::atomic;
+use crate::log::segment::{Segment, log_path, truncate_and_sync};
+use crate::log::{Log, SegmentLimits, remove_segment, write_producer_snapshot};
+use crate::snapshot::{self, SnapshotFile};
 
 impl RecoveryPlan {
     /// Makes the planned changes to the directory, opens the log, and returns the state that the

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::types::Offset;
 
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{self, File, atomic};
-use crate::storage::listing::{DAMAGED_DIR_PREFIX, offset_in_name, sorted_names};
-use crate::storage::log::segment::log_path;
+use crate::fault::{IoContext as _, Result};
+use crate::fs::{self, File, atomic};
+use crate::listing::{DAMAGED_DIR_PREFIX, offset_in_name, sorted_names};
+use crate::log::segment::log_path;
 
 /// The part of `OFFSET.repaired-N.deleted` before the number of the repair.
 const REPAIRED_PREFIX: &str = "repaired-";
@@ -102,7 +102,7 @@ fn parse_pending_name(name: &str) -> Option<(Offset, u32)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::listing;
+    use crate::listing;
 
     #[test]
     fn kept_batches_are_a_leftover_for_a_program_that_cannot_finish_the_repair() {

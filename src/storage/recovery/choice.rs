@@ -9,10 +9,10 @@ use kraftd_core::types::conflict::{Choice, HistoryConflict};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::{RecoveryPlan, aside};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::formats::vote_file::VoteFile;
-use crate::storage::fs::File;
-use crate::storage::log::segment::log_path;
+use crate::fault::{IoContext as _, Result};
+use crate::formats::vote_file::VoteFile;
+use crate::fs::File;
+use crate::log::segment::log_path;
 
 impl RecoveryPlan {
     /// Applies the operator's `--keep-history` choice, if this node is halted until one of two

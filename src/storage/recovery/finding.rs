@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::types::Offset;
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
+use crate::fault::{FaultKind, Result, StorageFault};
 
 /// The advice for damage that a start must not repair.
 pub const RESTORE_ADVICE: &str = "Restore the directory from a valid copy. Or, if the other voters \

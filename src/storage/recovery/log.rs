@@ -10,11 +10,11 @@ use kraftd_core::records::control::ControlRecord as Wire;
 use kraftd_core::types::{Epoch, Offset, Timestamp};
 
 use super::finding::{Finding, Severity, WRITER_BUG_ADVICE, content_or_finding};
-use crate::storage::fault::{FaultKind, Result};
-use crate::storage::log::ScannedSegment;
-use crate::storage::log::index::Index;
-use crate::storage::reader::scan::decode_control_records;
-use crate::storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
+use crate::fault::{FaultKind, Result};
+use crate::log::ScannedSegment;
+use crate::log::index::Index;
+use crate::reader::scan::decode_control_records;
+use crate::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 
 /// The name of the check that reports a torn or missing end of the log.
 pub(crate) const TAIL_CHECK: &str = "log-tail";

@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 use kraftd_core::types::OffsetAndEpoch;
 use kraftd_core::types::ids::base64url;
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::formats::commit_file::{self, COMMIT_FILE};
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::fs::{self, atomic};
-use crate::storage::listing::PARTITION_DIR;
-use crate::storage::misplaced::{self, is_formatted};
-use crate::storage::reader::Source;
-use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::formats::commit_file::{self, COMMIT_FILE};
+use crate::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::fs::{self, atomic};
+use crate::listing::PARTITION_DIR;
+use crate::misplaced::{self, is_formatted};
+use crate::reader::Source;
+use crate::snapshot::bootstrap::BOOTSTRAP_FILE;
 
 /// Checks a log directory that has no `meta.properties`, before it is formatted. Fails if the
 /// directory already contains metadata, unless that metadata belongs to the cluster `cluster_id`.
@@ -171,8 +171,8 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::storage::snapshot;
-    use crate::storage::tests::fixture;
+    use crate::snapshot;
+    use crate::tests::fixture;
 
     #[test]
     fn only_foreign_directories_one_level_off_are_refused() {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::raft::Loss;
 
-use crate::storage::formats::vote_file::{self, VOTE_FILE};
+use crate::formats::vote_file::{self, VOTE_FILE};
 
 /// A loss of the vote or of records, from which the node has not yet recovered.
 #[derive(Debug)]

@@ -13,15 +13,15 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use super::log::TAIL_CHECK;
 use super::{RecoveryPlan, aside};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::formats::commit_file::COMMIT_FILE;
-use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
-use crate::storage::formats::vote_file::VoteFile;
-use crate::storage::formats::voters_file::{self, VOTERS_FILE};
-use crate::storage::fs::{self, File};
-use crate::storage::log::segment::log_path;
-use crate::storage::reader::Item;
-use crate::storage::snapshot;
+use crate::fault::{IoContext as _, Result};
+use crate::formats::commit_file::COMMIT_FILE;
+use crate::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use crate::formats::vote_file::VoteFile;
+use crate::formats::voters_file::{self, VOTERS_FILE};
+use crate::fs::{self, File};
+use crate::log::segment::log_path;
+use crate::reader::Item;
+use crate::snapshot;
 
 /// The most bytes of batches that a repair keeps. They become one segment, whose positions must fit
 /// into 31 bits.

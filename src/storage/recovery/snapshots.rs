@@ -5,10 +5,10 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 use super::finding::{Finding, RESTORE_ADVICE, Severity};
 use super::log::{AdjacentTimestamps, ScannedLog};
 use super::takeover::is_snapshot_ahead;
-use crate::storage::fault::{FaultKind, Result};
-use crate::storage::reader::{MetadataFile, Source};
-use crate::storage::snapshot::bootstrap::BOOTSTRAP_FILE;
-use crate::storage::snapshot::{self, Summary};
+use crate::fault::{FaultKind, Result};
+use crate::reader::{MetadataFile, Source};
+use crate::snapshot::bootstrap::BOOTSTRAP_FILE;
+use crate::snapshot::{self, Summary};
 
 /// The advice for an unusable bootstrap snapshot whose records the log does not have.
 const BOOTSTRAP_LOST_ADVICE: &str = "The log does not have this file's records: restore the file \

@@ -8,12 +8,12 @@ use kraftd_core::types::Epoch;
 
 use super::finding::{Finding, Severity, content_or_finding};
 use super::log::ScannedLog;
-use crate::storage::fault::{FaultKind, Result};
-use crate::storage::formats::held_file;
-use crate::storage::formats::quorum_state::{self, LOST_VOTE_ADVICE, QUORUM_STATE_FILE};
-use crate::storage::formats::vote_file::{self, VOTE_FILE, VoteCopy};
-use crate::storage::fs;
-use crate::storage::reader::Source;
+use crate::fault::{FaultKind, Result};
+use crate::formats::held_file;
+use crate::formats::quorum_state::{self, LOST_VOTE_ADVICE, QUORUM_STATE_FILE};
+use crate::formats::vote_file::{self, VOTE_FILE, VoteCopy};
+use crate::fs;
+use crate::reader::Source;
 
 /// The name of the check that reports problems with `quorum-state`.
 const QUORUM_STATE_CHECK: &str = "quorum-state";

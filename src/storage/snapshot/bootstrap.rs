@@ -15,10 +15,10 @@ use kraftd_core::types::{MetadataVersion, OffsetAndEpoch};
 use tracing::warn;
 
 use super::SnapshotFile;
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::listing::PARTITION_DIR;
-use crate::storage::reader::scan::decode_control_records;
-use crate::storage::snapshot;
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::listing::PARTITION_DIR;
+use crate::reader::scan::decode_control_records;
+use crate::snapshot;
 
 /// The file in which releases up to 4.3 store the bootstrap records.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";

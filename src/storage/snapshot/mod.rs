@@ -84,14 +84,14 @@ impl SnapshotFile {
 
     /// Opens a snapshot that a replica fetches. `None` for the bootstrap snapshot, which is never
     /// served, and for one that was deleted during the download.
-    pub(in crate::storage) fn open_served(dir: &Path, id: OffsetAndEpoch) -> Result<Option<Self>> {
+    pub(crate) fn open_served(dir: &Path, id: OffsetAndEpoch) -> Result<Option<Self>> {
         if id == OffsetAndEpoch::BOOTSTRAP {
             return Ok(None);
         }
         Self::open_if_present(&path(dir, id))
     }
 
-    pub(in crate::storage) const fn file(&self) -> &File {
+    pub(crate) const fn file(&self) -> &File {
         &self.0.file
     }
 

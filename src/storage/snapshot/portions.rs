@@ -9,8 +9,8 @@ use std::path::Path;
 use std::thread::JoinHandle;
 
 use super::temporary::make_durable;
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::File;
+use crate::fault::{IoContext as _, Result};
+use crate::fs::File;
 
 /// The number of bytes after which the next fsync is due.
 const PORTION_BYTES: u64 = 1 << 20;

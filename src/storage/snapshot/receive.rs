@@ -9,9 +9,9 @@ use kraftd_core::types::OffsetAndEpoch;
 
 use super::temporary::TemporaryFile;
 use super::{SnapshotFile, path, space};
-use crate::storage::fault::{FaultKind, IoContext as _, Result, StorageFault};
-use crate::storage::fs::{File, atomic};
-use crate::storage::listing::checkpoint_name;
+use crate::fault::{FaultKind, IoContext as _, Result, StorageFault};
+use crate::fs::{File, atomic};
+use crate::listing::checkpoint_name;
 
 /// A snapshot that is being fetched, with the temporary file that holds the bytes received so far.
 #[derive(Debug)]

@@ -7,8 +7,8 @@
 
 use std::path::Path;
 
-use crate::storage::fault::{FaultKind, Result, StorageFault};
-use crate::storage::fs::{File, Space};
+use crate::fault::{FaultKind, Result, StorageFault};
+use crate::fs::{File, Space};
 
 /// The free space that a fetched snapshot must leave, so that the log can grow until an operator
 /// frees more.

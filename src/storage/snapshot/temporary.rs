@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::fs::{self, File, Mode, RemovablePath, atomic};
+use crate::fault::{IoContext as _, Result};
+use crate::fs::{self, File, Mode, RemovablePath, atomic};
 
 /// The path of an unfinished snapshot. Dropping this deletes the file, unless it was finished.
 #[derive(Debug)]

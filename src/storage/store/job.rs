@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use kraftd_core::disk::{Command, Completion, SnapshotChunk, SnapshotOrder, StoredSnapshot};
 use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
 
-use crate::storage::fault::Result;
-use crate::storage::log::segment::LogReader;
-use crate::storage::snapshot::cancellation::Cancellation;
-use crate::storage::snapshot::receive::IncomingSnapshot;
-use crate::storage::snapshot::{self, SnapshotFile, WriteOutcome};
+use crate::fault::Result;
+use crate::log::segment::LogReader;
+use crate::snapshot::cancellation::Cancellation;
+use crate::snapshot::receive::IncomingSnapshot;
+use crate::snapshot::{self, SnapshotFile, WriteOutcome};
 
 /// A read or a snapshot task that the [`Store`](super::Store) hands to its caller, to be run on
 /// another thread or later.
@@ -58,8 +58,8 @@ pub(super) enum Work {
 /// Turns read commands into jobs. Any thread can use it, so reads need not queue behind writes.
 #[derive(Clone, Debug)]
 pub struct Reader {
-    pub(in crate::storage) dir: PathBuf,
-    pub(in crate::storage) log: LogReader,
+    pub(crate) dir: PathBuf,
+    pub(crate) log: LogReader,
 }
 
 impl Reader {
@@ -107,7 +107,7 @@ impl Job {
     }
 
     /// The id of the snapshot that the job writes. `None` for other kinds of job.
-    pub(in crate::storage) const fn snapshot_id(&self) -> Option<OffsetAndEpoch> {
+    pub(crate) const fn snapshot_id(&self) -> Option<OffsetAndEpoch> {
         match &self.0 {
             Work::WriteSnapshot { order, .. } => Some(order.id),
             _ => None,

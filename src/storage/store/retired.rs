@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use kraftd_core::types::Instant;
 use tracing::{info, warn};
 
-use crate::storage::fs::atomic;
+use crate::fs::atomic;
 
 /// The files that were renamed to `*.deleted`, each with the time at which to delete it.
 #[derive(Debug, Default)]

@@ -9,12 +9,12 @@ use kraftd_core::types::ids::is_reserved;
 use kraftd_core::types::{NodeId, Offset, Uuid};
 
 use super::{contents, fixture};
-use crate::storage::directory::*;
-use crate::storage::fault::FaultKind;
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::fs::lock::DirLock;
-use crate::storage::listing::PARTITION_DIR;
-use crate::storage::snapshot::bootstrap;
+use crate::directory::*;
+use crate::fault::FaultKind;
+use crate::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::fs::lock::DirLock;
+use crate::listing::PARTITION_DIR;
+use crate::snapshot::bootstrap;
 
 fn options(dirs: &[&Path]) -> DirectoryOptions {
     DirectoryOptions {

@@ -4,7 +4,7 @@ use kraftd_core::disk::Command;
 use kraftd_core::types::{Instant, Token};
 
 use super::*;
-use crate::storage::store::Store;
+use crate::store::Store;
 
 /// A new `kraftd-vote` would hide that the files are a copy, and the mark of a clean stop would
 /// make an older log look damaged.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use kraftd_core::disk::{Completion, SnapshotChunk};
 
 use crate::buffers;
-use crate::storage::store::Job;
+use crate::store::Job;
 
 type Callback = Box<dyn FnMut(Completion) + Send>;
 

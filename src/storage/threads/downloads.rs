@@ -5,7 +5,7 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use kraftd_core::disk::{Completion, SnapshotChunk};
 use kraftd_core::node::Download;
@@ -13,12 +13,11 @@ use kraftd_core::raft::Response;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::completions::Completions;
-use crate::lock;
-use crate::storage::fault::Result;
-use crate::storage::fs::File;
-use crate::storage::log::segment::Segment;
-use crate::storage::snapshot::SnapshotFile;
-use crate::storage::store::Reader;
+use crate::fault::Result;
+use crate::fs::File;
+use crate::log::segment::Segment;
+use crate::snapshot::SnapshotFile;
+use crate::store::Reader;
 
 /// The largest part, unless one batch is larger. A broker gives up a request after 2 s
 /// (`controller.quorum.request.timeout.ms`), so with the 8 MB that Kafka 3.9 asks for, it would
@@ -36,9 +35,9 @@ pub struct Downloads {
 
 /// Bytes of an open file that never change. They can be read even after the file's deletion.
 #[derive(Debug)]
-pub(crate) struct FilePart {
+pub struct FilePart {
     source: Source,
-    pub(crate) range: Range<u64>,
+    pub range: Range<u64>,
 }
 
 #[derive(Debug)]
@@ -48,7 +47,7 @@ enum Source {
 }
 
 impl FilePart {
-    pub(crate) fn file(&self) -> &File {
+    pub fn file(&self) -> &File {
         match &self.source {
             Source::Segment(segment) => &segment.file,
             Source::Snapshot(snapshot) => snapshot.file(),
@@ -56,22 +55,21 @@ impl FilePart {
     }
 
     /// All of any file.
-    #[cfg(test)]
-    pub(crate) fn whole(path: &std::path::Path) -> Self {
-        let snapshot = SnapshotFile::open(path).unwrap();
-        Self {
+    pub fn whole(path: &std::path::Path) -> Result<Self> {
+        let snapshot = SnapshotFile::open(path)?;
+        Ok(Self {
             range: 0..snapshot.bytes(),
             source: Source::Snapshot(Arc::new(snapshot)),
-        }
+        })
     }
 
     /// The number of bytes that are left.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         usize::try_from(self.range.end - self.range.start).expect("a part has a few megabytes")
     }
 
     /// Fills `buffer` with the first bytes, and removes them from the part.
-    pub(crate) fn take_into(&mut self, buffer: &mut [u8]) -> io::Result<()> {
+    pub fn take_into(&mut self, buffer: &mut [u8]) -> io::Result<()> {
         self.file().read_exact_at(buffer, self.range.start)?;
         self.range.start += buffer.len() as u64;
         Ok(())
@@ -89,7 +87,7 @@ impl Downloads {
 
     /// Returns the response without its records or snapshot bytes, and the part of a file that has
     /// them, if there are any.
-    pub(crate) fn open(&self, download: Download) -> (Response, Option<FilePart>) {
+    pub fn open(&self, download: Download) -> (Response, Option<FilePart>) {
         match download {
             Download::Log {
                 response,
@@ -155,7 +153,10 @@ impl Downloads {
     }
 
     fn shared_snapshot(&self, id: OffsetAndEpoch) -> Result<Option<Arc<SnapshotFile>>> {
-        let mut snapshots = lock(&self.snapshots);
+        let mut snapshots = self
+            .snapshots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         snapshots.retain(|(_, file)| file.strong_count() > 0);
         let open = snapshots.iter().find(|(open_id, _)| *open_id == id);
         if let Some(shared) = open.and_then(|(_, file)| file.upgrade()) {

@@ -17,7 +17,7 @@ use kraftd_core::types::Instant;
 
 use self::completions::{Completions, PanicGuard};
 pub use self::downloads::Downloads;
-pub(crate) use self::downloads::FilePart;
+pub use self::downloads::FilePart;
 use self::spawn::{JoinOnDrop, spawn};
 use super::fault::Result;
 use super::fs::lock::DirLock;

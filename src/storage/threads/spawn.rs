@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::thread::JoinHandle;
 
-use crate::storage::fault::{IoContext as _, Result};
+use crate::fault::{IoContext as _, Result};
 
 /// Starts a thread that works on `dir`.
 pub(super) fn spawn(

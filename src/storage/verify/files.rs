@@ -9,19 +9,19 @@ use kraftd_core::types::ids::{base64url, is_reserved};
 use kraftd_core::types::{Epoch, Offset, quote};
 
 use super::{Finding, Report, Severity};
-use crate::storage::fault::{IoContext as _, Result};
-use crate::storage::formats::commit_file::{self, COMMIT_FILE};
-use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
-use crate::storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
-use crate::storage::formats::quorum_state::{self, QUORUM_STATE_FILE};
-use crate::storage::fs::{atomic, lock};
-use crate::storage::listing::{Location, offset_in_name};
-use crate::storage::log::EMPTY_PRODUCER_SNAPSHOT;
-use crate::storage::misplaced;
-use crate::storage::reader::MetadataFile;
-use crate::storage::reader::scan::read_at;
-use crate::storage::recovery::RecoveryPlan;
-use crate::storage::recovery::log::ScannedLog;
+use crate::fault::{IoContext as _, Result};
+use crate::formats::commit_file::{self, COMMIT_FILE};
+use crate::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use crate::formats::meta_properties::{META_PROPERTIES_FILE, MetaProperties};
+use crate::formats::quorum_state::{self, QUORUM_STATE_FILE};
+use crate::fs::{atomic, lock};
+use crate::listing::{Location, offset_in_name};
+use crate::log::EMPTY_PRODUCER_SNAPSHOT;
+use crate::misplaced;
+use crate::reader::MetadataFile;
+use crate::reader::scan::read_at;
+use crate::recovery::RecoveryPlan;
+use crate::recovery::log::ScannedLog;
 
 /// Runs all checks of this module. `meta` is `None` if `meta.properties` was not read or is
 /// invalid, and `Some(None)` if it is missing.

@@ -6,7 +6,7 @@ use kraftd_core::image::replayer::{OnFault, Replayer};
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::Offset;
 
-use crate::storage::verify::State;
+use crate::verify::State;
 
 /// The metadata image that `fsck` builds by replaying records.
 #[derive(Debug)]

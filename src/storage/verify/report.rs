@@ -6,7 +6,7 @@ use kraftd_common::Failure;
 use kraftd_core::records::Record;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
-use crate::storage::recovery::finding::{Finding, FindingKind, Severity};
+use crate::recovery::finding::{Finding, FindingKind, Severity};
 
 /// The metadata that results from replaying records. It is a trait so that the checks do not depend
 /// on the controller's metadata image.

@@ -13,12 +13,12 @@ use kraftd_core::records::{RecordFault, VersionedRecord};
 use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::{CheckedCheckpoint, Report, State};
-use crate::storage::fault::Result;
-use crate::storage::reader::scan::decode_control_records;
-use crate::storage::reader::{Item, MetadataFile};
-use crate::storage::recovery::RecoveryPlan;
-use crate::storage::recovery::finding::{Finding, FindingKind, Severity, WRITER_BUG_ADVICE};
-use crate::storage::recovery::log::misplaced_record_finding;
+use crate::fault::Result;
+use crate::reader::scan::decode_control_records;
+use crate::reader::{Item, MetadataFile};
+use crate::recovery::RecoveryPlan;
+use crate::recovery::finding::{Finding, FindingKind, Severity, WRITER_BUG_ADVICE};
+use crate::recovery::log::misplaced_record_finding;
 
 /// The advice for a record of a later release.
 const NEWER_RELEASE_ADVICE: &str = "A later release may have written the record, so this may not \

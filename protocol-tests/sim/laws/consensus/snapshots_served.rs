@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use kraftd_core::raft::{FetchSnapshotRequest, FetchSnapshotResponse, Request, Response};
 use kraftd_core::types::{ErrorCode, OffsetAndEpoch, Ticket};
-use kraftd_shell::storage::snapshot;
+use kraftd_storage::snapshot;
 
 use super::fetches_served::{HELD, leader_error};
 use super::{Law, Node, is_other_cluster};

@@ -1,8 +1,8 @@
 //! The operator changes topics, configurations, quotas and ACLs at random, and then runs the undo.
 
-use kraftd::observer::history::change::Change;
-use kraftd::observer::history::feed::Feed;
-use kraftd::observer::history::undo;
+use kraftd::inspection::history::change::Change;
+use kraftd::inspection::history::feed::Feed;
+use kraftd::inspection::history::undo;
 use kraftd_core::image::{Acl, ConfigResource, Image, QuotaEntity};
 use kraftd_core::types::SplitMix;
 use kraftd_diagnosis::remedies::Action;

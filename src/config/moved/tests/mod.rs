@@ -5,7 +5,7 @@ use kraftd_core::types::NodeId;
 
 use super::derive::DEFAULT_DIRECTORY;
 use super::*;
-use crate::config::names::ADVERTISED;
+use crate::names::ADVERTISED;
 
 const COMBINED: &str = "\
 # Node ID
@@ -54,7 +54,7 @@ fn combined(save: impl Fn(String) -> String) -> Files {
 /// Returns the files as a node reads them.
 fn moved(files: &Files, voters: &str, overrides: &[&str]) -> anyhow::Result<Files> {
     let target = Target {
-        voters: crate::config::voters::parse(&keys::split_list(voters)).unwrap(),
+        voters: crate::voters::parse(&keys::split_list(voters)).unwrap(),
         is_static: true,
         overrides: &Vec::from_iter(
             overrides

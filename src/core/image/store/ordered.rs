@@ -331,7 +331,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(crate::tests::seeded_config())]
+        #![proptest_config(kraftd_test_support::seeded_config())]
 
         #[test]
         fn map_and_fork_equal_a_btree_map(

@@ -239,7 +239,7 @@ fn new_partition_record(topic_id: Uuid, id: i32, partition: Partition<'_>) -> Ve
 }
 
 proptest! {
-    #![proptest_config(crate::tests::seeded_config())]
+    #![proptest_config(kraftd_test_support::seeded_config())]
 
     #[test]
     fn valid_records_keep_invariants_and_forks(seed: u64, steps in 0..250_usize) {

@@ -5,7 +5,7 @@
 //! continue during a write. There is at most one write of a snapshot and one move of the log start
 //! at a time.
 //!
-//! A snapshot from the leader is first stored on disk, and the shell then replays it in the
+//! A snapshot from the leader is first stored on disk, and the runtime then replays it in the
 //! background. After that, the node replaces its image and raft replaces its log, while handling a
 //! single event. If the process crashes before that, the next start completes the replacement.
 
@@ -292,7 +292,7 @@ impl Node {
         }
     }
 
-    /// Adopts a snapshot of the leader that the shell has loaded. If the node needs the snapshot
+    /// Adopts a snapshot of the leader that the runtime has loaded. If the node needs the snapshot
     /// but cannot replay it, the node halts, because the leader no longer has the log before it.
     pub(super) fn handle_loaded_snapshot(
         &mut self,

@@ -63,7 +63,7 @@ pub(in crate::node) struct Snapshots {
     pub(in crate::node) is_disk_full: bool,
     /// Whether the server log already says that unknown tagged fields prevent snapshots.
     pub(in crate::node) has_reported_unknown_fields: bool,
-    /// Whether the shell is replaying the leader's snapshot.
+    /// Whether the runtime is replaying the leader's snapshot.
     pub(super) is_loading: bool,
     /// The time and size of the last snapshot that this process wrote.
     pub(super) last_written: Option<(Instant, u64)>,

@@ -69,7 +69,7 @@ fn leaders_snapshot_replaces_image_and_log() {
     let own = bench.node.raft().log_end();
     assert!(own > Offset::ZERO && own < Offset(500));
 
-    // First to the disk, then to the shell.
+    // First to the disk, then to the runtime.
     for position in [0, 4] {
         bench.output(Output::WriteSnapshotPart {
             id: id(500, 4),

@@ -10,12 +10,12 @@ use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
 use kraftd_core::types::NodeId;
 use kraftd_diagnosis::Fact;
-use kraftd_shell::client::brokers::{Pool, Target};
-use kraftd_shell::client::peer::{Connection, PeerError};
+use kraftd_network::client::brokers::{Pool, Target};
+use kraftd_network::client::peer::{Connection, PeerError};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use crate::observer::clients::rights;
+use crate::inspection::clients::rights;
 
 const QUERY_INTERVAL: Duration = Duration::from_secs(60);
 /// The time until the next query after a hidden topic has appeared, or a visible one has gone. The

@@ -6,8 +6,8 @@ use anyhow::bail;
 use kraftd_core::records::{Endpoint, PartitionRecord};
 use kraftd_core::types::ids::DIR_UNASSIGNED;
 use kraftd_core::types::{NodeId, SecurityProtocol, Uuid};
-use kraftd_shell::client::brokers::listing::Reassignments;
-use kraftd_shell::client::peer::{Cluster, Connection};
+use kraftd_network::client::brokers::listing::Reassignments;
+use kraftd_network::client::peer::{Cluster, Connection};
 
 use super::draft::Draft;
 

@@ -25,9 +25,9 @@ use kraftd_core::types::{ErrorCode, HostPort};
 use kraftd_diagnosis::Fact;
 use kraftd_diagnosis::facts::broker_view::BrokerView;
 use kraftd_diagnosis::facts::voter::{Answer, VoterFacts};
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::brokers::Pool;
-use kraftd_shell::client::peer::{Cluster, Connection, PeerError};
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::brokers::Pool;
+use kraftd_network::client::peer::{Cluster, Connection, PeerError};
 use tokio::time::{Instant, sleep};
 
 use self::draft::Draft;

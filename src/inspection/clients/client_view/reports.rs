@@ -9,8 +9,8 @@ use std::time::Duration;
 use kraftd_common::pause::Pause;
 use kraftd_core::raft::DescribeQuorumResponse;
 use kraftd_core::types::{ErrorCode, HostPort};
-use kraftd_shell::client::peer::{Connection, PeerError};
-use kraftd_shell::client::{PeerSettings, QueryPanic};
+use kraftd_network::client::peer::{Connection, PeerError};
+use kraftd_network::client::{PeerSettings, QueryPanic};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 

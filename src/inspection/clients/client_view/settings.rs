@@ -11,8 +11,8 @@ use kraftd_core::image::ConfigResource;
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::ErrorCode;
 use kraftd_diagnosis::Fact;
-use kraftd_shell::client::brokers::Pool;
-use kraftd_shell::client::peer::Connection;
+use kraftd_network::client::brokers::Pool;
+use kraftd_network::client::peer::Connection;
 use tokio::time::timeout;
 
 use super::draft::Draft;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use kraftd_common::reason::Reason;
+use kraftd_config::HostPort;
 use kraftd_diagnosis::facts::voter::{Answer, AnswerRoute, ControllerTarget};
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::config::HostPort;
+use kraftd_network::client::PeerSettings;
 use tokio::task::JoinSet;
 
 use super::view;

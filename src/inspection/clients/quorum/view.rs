@@ -5,14 +5,14 @@
 //! changes anything. kraftd adds its whole view to DescribeQuorum on request.
 
 use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason};
+use kraftd_config::{HostPort, voters};
 use kraftd_core::raft::{RaftError, VoterView};
 use kraftd_core::types::features::KRAFT_VERSION;
 use kraftd_core::types::{NodeId, ReplicaKey, Uuid};
 use kraftd_diagnosis::facts::settings::compared_keys;
 use kraftd_diagnosis::facts::voter::VoterFacts;
-use kraftd_shell::client::PeerSettings;
-use kraftd_shell::client::peer::{Connection, PeerError, Unusable, visit};
-use kraftd_shell::config::{HostPort, voters};
+use kraftd_network::client::PeerSettings;
+use kraftd_network::client::peer::{Connection, PeerError, Unusable, visit};
 
 const VOTERS: &str = "controller.quorum.voters";
 const SERVERS: &str = "controller.quorum.bootstrap.servers";

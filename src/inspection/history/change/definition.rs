@@ -7,7 +7,7 @@ use kraftd_core::image::{TopicRef, configs};
 use kraftd_core::types::Uuid;
 use kraftd_core::types::format::list;
 
-use crate::observer::tree::secrets::is_secret_config;
+use crate::inspection::tree::secrets::is_secret_config;
 
 /// The maximum length of a replica assignment in a command. Linux rejects an argument of more than
 /// 128 KiB.
@@ -36,13 +36,13 @@ pub struct Definition {
 
 impl Definition {
     /// The approximate memory that the definition's texts take.
-    pub(in crate::observer) fn bytes(&self) -> usize {
+    pub(in crate::inspection) fn bytes(&self) -> usize {
         let configs = self.configs.iter().flat_map(|(key, value)| [key, value]);
         let texts = configs.chain(&self.unknown_keys).chain(&self.assignment);
         texts.map(String::len).sum()
     }
 
-    pub(in crate::observer::history) fn of(topic: TopicRef<'_>) -> Self {
+    pub(in crate::inspection::history) fn of(topic: TopicRef<'_>) -> Self {
         let mut assignment = String::new();
         let mut counts = BTreeSet::new();
         let mut brokers = BTreeSet::new();

@@ -7,8 +7,8 @@ use kraftd_core::types::ids::base64url;
 use serde_json::{Value, json};
 
 use super::Change;
-use crate::observer::tree::leaf::{Leaf, differing, partition_json};
-use crate::observer::tree::{names, nodes};
+use crate::inspection::tree::leaf::{Leaf, differing, partition_json};
+use crate::inspection::tree::{names, nodes};
 
 impl Change {
     /// The type of the entry: `topic`, `partition`, `broker`, `config` ...

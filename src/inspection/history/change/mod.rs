@@ -24,7 +24,7 @@ use serde_json::Value;
 pub use self::definition::Definition;
 pub use self::values::{config_time, quota_names, shown_quota};
 pub use self::words::{Style, is_shortened};
-use crate::observer::tree::secrets::{REDACTED, is_secret_config};
+use crate::inspection::tree::secrets::{REDACTED, is_secret_config};
 
 /// The type of an ACL's resource that is a topic.
 const ACL_TOPIC: i8 = 2;

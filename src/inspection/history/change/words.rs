@@ -10,8 +10,8 @@ use kraftd_core::types::{OneLine, Uuid, counted, quote};
 use serde_json::Value;
 
 use super::{Change, ConfigKind, Definition, Pair, PartitionChange, broker_fields};
-use crate::observer::tree::secrets::REDACTED;
-use crate::observer::tree::{names, text};
+use crate::inspection::tree::secrets::REDACTED;
+use crate::inspection::tree::{names, text};
 
 /// How much a line shows of a long value before its first difference.
 const CONTEXT_CHARS: usize = 20;

@@ -16,16 +16,16 @@ use kraftd_core::records::{
 use kraftd_core::types::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION};
 use kraftd_core::types::{Epoch, Offset, SplitMix, Timestamp, Uuid};
 
-use crate::observer::history::change::Change;
-use crate::observer::history::diff::compare;
-use crate::observer::history::feed::Feed;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::diff::compare;
+use crate::inspection::history::feed::Feed;
 
 /// Makes random records about few entries, so that they often replace or repeat each other. Some of
 /// them are invalid.
-pub(in crate::observer) struct RandomLog(pub(in crate::observer) SplitMix);
+pub(in crate::inspection) struct RandomLog(pub(in crate::inspection) SplitMix);
 
 impl RandomLog {
-    pub(in crate::observer) fn pick<T: Clone>(&mut self, values: &[T]) -> T {
+    pub(in crate::inspection) fn pick<T: Clone>(&mut self, values: &[T]) -> T {
         values[self.0.below(values.len() as u64) as usize].clone()
     }
 
@@ -223,7 +223,7 @@ impl RandomLog {
     }
 
     /// The records of a batch after `image`, in groups whose changes are reported together.
-    pub(in crate::observer) fn groups(&mut self, image: &Image) -> Vec<Vec<Record>> {
+    pub(in crate::inspection) fn groups(&mut self, image: &Image) -> Vec<Vec<Record>> {
         let mut groups = match self.0.below(6) {
             0 => vec![self.creation(image)],
             1 | 2 => Vec::from_iter((0..4).map(|_| vec![self.other_record()])),
@@ -234,7 +234,7 @@ impl RandomLog {
     }
 }
 
-pub(in crate::observer) fn batch_at(base: Offset, records: &[Record]) -> Batch {
+pub(in crate::inspection) fn batch_at(base: Offset, records: &[Record]) -> Batch {
     let mut builder = BatchBuilder::data(base, Epoch(1), Timestamp(base.0 * 100));
     for record in records {
         let version = record.record_type().version_max;

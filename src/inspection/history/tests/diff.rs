@@ -9,8 +9,8 @@ use kraftd_core::records::{
 use kraftd_core::types::{Offset, Uuid, ids};
 use serde_json::{Value, json};
 
-use crate::observer::history::diff::*;
-use crate::observer::tree::Provenance;
+use crate::inspection::history::diff::*;
+use crate::inspection::tree::Provenance;
 
 const KEPT: Uuid = Uuid::from_u128(0x1000);
 const GONE: Uuid = Uuid::from_u128(0x2000);

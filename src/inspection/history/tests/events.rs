@@ -10,11 +10,11 @@ use kraftd_core::records::{
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
-use crate::observer::history::causes::{Causes, requester};
-use crate::observer::history::feed::{Event, Feed};
-use crate::observer::history::filter::Filter;
-use crate::observer::history::undo;
-use crate::observer::tree::tests::{config, quota, topic};
+use crate::inspection::history::causes::{Causes, requester};
+use crate::inspection::history::feed::{Event, Feed};
+use crate::inspection::history::filter::Filter;
+use crate::inspection::history::undo;
+use crate::inspection::tree::tests::{config, quota, topic};
 
 /// The events of batches that are 10 s apart, and the image after them.
 pub(super) fn follow(only: Option<&str>, batches: &[Vec<Record>]) -> (Vec<Event>, Image) {

@@ -1,6 +1,6 @@
 //! Differences, events and their undoing.
 
-pub(in crate::observer) mod derive;
+pub(in crate::inspection) mod derive;
 mod diff;
 mod events;
 mod principal;

@@ -1,8 +1,8 @@
 //! Which changes without an audit record leave a search for a principal inconclusive.
 
 use super::events::{follow, incident};
-use crate::observer::history::filter::Filter;
-use crate::observer::history::principal::PrincipalSearch;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::history::principal::PrincipalSearch;
 
 #[test]
 fn only_a_change_that_a_client_may_have_requested_lacks_its_principal() {

@@ -7,7 +7,7 @@ use kraftd_core::types::{NodeId, Offset};
 use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
 use super::events::{create, follow};
-use crate::observer::history::undo;
+use crate::inspection::history::undo;
 
 const HOURS: &str = "log.retention.hours";
 const MS: &str = "log.retention.ms";

@@ -9,8 +9,8 @@ use kraftd_core::types::Uuid;
 use kraftd_diagnosis::remedies::Action;
 
 use super::step::{Command, Step};
-use crate::observer::history::change::Change;
-use crate::observer::history::feed::Event;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::feed::Event;
 
 /// A [`Step`] that owns its event.
 pub struct ListedStep {

@@ -26,8 +26,8 @@ use kraftd_diagnosis::remedies::{Action, Bootstrap, Remedy, is_plain_config_valu
 pub use self::checklist::{Checklist, ListedStep, Progress};
 use self::not_undone::NotUndone;
 pub use self::step::{Command, Step};
-use crate::observer::history::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
-use crate::observer::history::feed::Event;
+use crate::inspection::history::change::{Change, ConfigChange, ConfigKind, Definition, Pair};
+use crate::inspection::history::feed::Event;
 
 /// What a user must know before running the commands.
 pub const PREFACE: &str = "Run this with sh. Set BOOTSTRAP to HOST:PORT of a broker and, for TLS \

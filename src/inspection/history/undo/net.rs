@@ -8,8 +8,8 @@ use kraftd_core::types::Uuid;
 use kraftd_diagnosis::remedies::{Action, is_plain_config_value};
 
 use super::step::Step;
-use crate::observer::history::change::Change;
-use crate::observer::history::feed::Event;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::feed::Event;
 
 /// An entry of the metadata that has one value at a time.
 #[derive(PartialEq, Eq, Hash)]

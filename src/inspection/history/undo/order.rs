@@ -8,7 +8,7 @@ use kraftd_diagnosis::remedies::MayLose;
 use kraftd_diagnosis::remedies::retention::{is_cleanup_policy, may_erase};
 
 use super::step::Step;
-use crate::observer::history::change::Change;
+use crate::inspection::history::change::Change;
 
 const CLUSTER_POLICY: &str = "log.cleanup.policy";
 

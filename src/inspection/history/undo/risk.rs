@@ -10,7 +10,7 @@ use kraftd_diagnosis::remedies::inheritance::{ConfigEdit, ReportedDefaults};
 use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_WARNING, MayLose};
 
 use super::step::Step;
-use crate::observer::history::change::Change;
+use crate::inspection::history::change::Change;
 
 const UNREPORTED: &str = "A broker's default for this config is unknown. To read it, kraftd \
     needs --bootstrap-server, and that broker must run and have applied its dynamic configs. Until \

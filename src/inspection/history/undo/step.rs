@@ -3,8 +3,8 @@
 use kraftd_diagnosis::remedies::inheritance::ConfigEdit;
 use kraftd_diagnosis::remedies::{Action, Bootstrap, MayLose, Remedy};
 
-use crate::observer::history::change::Change;
-use crate::observer::history::feed::Event;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::feed::Event;
 
 /// How to take one change back.
 #[derive(Clone, Debug)]

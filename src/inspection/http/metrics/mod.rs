@@ -12,7 +12,7 @@ mod table;
 mod text;
 mod unknown;
 
-use kraftd_shell::server::metrics::METRICS;
+use kraftd_network::server::metrics::METRICS;
 
 use self::exporter::RuleFile;
 use super::facts::Facts;

@@ -7,7 +7,7 @@ use kraftd_diagnosis::facts::meter::Urgency as _;
 use kraftd_diagnosis::{Check, Finding};
 
 use super::text::{Labels, Text};
-use crate::observer::http::facts::Facts;
+use crate::inspection::http::facts::Facts;
 
 /// The maximum number of series of the metric `culprits` for one check.
 const CULPRITS_MAX: usize = 10;

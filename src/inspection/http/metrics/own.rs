@@ -8,11 +8,11 @@ use kraftd_core::node::{Counters, Replica, Status};
 use kraftd_core::types::Illness;
 use kraftd_core::types::format::age_ms;
 use kraftd_diagnosis::{Condition, Severity, diagnose, health};
-use kraftd_shell::server::metrics::{BUCKETS, METRICS};
+use kraftd_network::server::metrics::{BUCKETS, METRICS};
 use rustix::process::{Resource, getrlimit};
 
 use super::text::{Labels, Text};
-use crate::observer::http::facts::Facts;
+use crate::inspection::http::facts::Facts;
 
 /// The unit of times in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;

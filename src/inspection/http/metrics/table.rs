@@ -11,11 +11,11 @@ use kraftd_core::types::format::age_ms;
 use kraftd_core::types::ids::base64url;
 use kraftd_core::types::statistics::{Rates, Series};
 use kraftd_core::types::{ReplicaKey, Timestamp, Uuid};
-use kraftd_shell::client::peer::{PEER_REQUESTS, PEER_RESPONSES};
-use kraftd_shell::server::metrics::ApiMetrics;
+use kraftd_network::client::peer::{PEER_REQUESTS, PEER_RESPONSES};
+use kraftd_network::server::metrics::ApiMetrics;
 
 use super::mbean::{Metric, ObjectName, Reading, Value};
-use crate::observer::http::facts::Facts;
+use crate::inspection::http::facts::Facts;
 
 const RAFT: &str = "kafka.server:type=raft-metrics";
 const RAFT_CHANNEL: &str = "kafka.server:type=raft-channel-metrics";

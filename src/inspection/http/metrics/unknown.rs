@@ -3,7 +3,7 @@
 
 use std::fmt::Display;
 
-use crate::observer::http::facts::Facts;
+use crate::inspection::http::facts::Facts;
 
 /// Parts of the names of the metrics that count brokers and partitions.
 const COUNTS: [&str; 9] = [

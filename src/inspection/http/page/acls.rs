@@ -11,9 +11,9 @@ use super::request::Page;
 use super::search::{Rank, Values};
 use super::table::{Size, Table};
 use super::words::{optional, state, text};
-use crate::observer::http::permission;
-use crate::observer::http::query::Query;
-use crate::observer::tree::names;
+use crate::inspection::http::permission;
+use crate::inspection::http::query::Query;
+use crate::inspection::tree::names;
 
 const EVERYONE: &str = "User:*";
 const TOPIC_OPERATIONS: [&str; 8] = [

@@ -13,14 +13,14 @@ use super::search::Values;
 use super::table::{Size, Table, VisibleItems};
 use super::words::{ago, is_empty, optional, prose, sentence, state, text};
 use super::{recent_changes, undo};
-use crate::observer::history::causes::{
+use crate::inspection::history::causes::{
     Causes, Line, NO_REQUESTER, Sentence, Subject, is_noise, requester,
 };
-use crate::observer::history::feed::Event;
-use crate::observer::history::filter::Filter;
-use crate::observer::http::response::Error;
-use crate::observer::source::client_changes::inherited_changes;
-use crate::observer::source::past::Start;
+use crate::inspection::history::feed::Event;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::http::response::Error;
+use crate::inspection::source::client_changes::inherited_changes;
+use crate::inspection::source::past::Start;
 
 const FEED_ENTRIES: usize = 14;
 /// If one batch has more lines than this, the overview shows them as one entry.

@@ -10,10 +10,10 @@ use super::request::Page;
 use super::table::{Size, Table};
 use super::words::{config_value, optional, state, text};
 use super::{changes, undo};
-use crate::observer::history::causes::requester;
-use crate::observer::history::change::Change;
-use crate::observer::history::filter::Filter;
-use crate::observer::history::undo::deletion;
+use crate::inspection::history::causes::requester;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::history::undo::deletion;
 
 /// The table of the deleted topics that the search finds; nothing without a match.
 pub(super) fn list(page: &Page<'_>) -> Html {

@@ -8,7 +8,7 @@ use super::gaps::describe_gap;
 use super::request::Page;
 use super::words::{prose, state};
 use super::{timeline, undo, verdict};
-use crate::observer::http::can_stop;
+use crate::inspection::http::can_stop;
 
 /// How long a page counts as current. The server sends an event every 2 s, so an older page means
 /// that something is wrong.

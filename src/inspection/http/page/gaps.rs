@@ -5,7 +5,7 @@ use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::clock;
 use kraftd_diagnosis::facts::series::{Period, SILENCE_MS_MIN};
 
-use crate::observer::http::reader::Reader;
+use crate::inspection::http::reader::Reader;
 
 pub(super) struct Gaps {
     /// The oldest first. The last one may last until now.

@@ -13,7 +13,7 @@ use maud::{Html, html};
 use super::gaps::describe_gap;
 use super::request::Page;
 use super::words::state;
-use crate::observer::tree::iso_time;
+use crate::inspection::tree::iso_time;
 
 /// The number of columns in the graph. The page's script has this number too.
 pub(super) const COLUMNS: usize = 240;

@@ -15,9 +15,9 @@ use super::search::Values;
 use super::table::{Size, Table};
 use super::words::{config_value, optional, text};
 use super::{undo, verdict};
-use crate::observer::history::change::{Change, quota_names, shown_quota};
-use crate::observer::tree::names;
-use crate::observer::tree::secrets::{REDACTED, is_secret_config};
+use crate::inspection::history::change::{Change, quota_names, shown_quota};
+use crate::inspection::tree::names;
+use crate::inspection::tree::secrets::{REDACTED, is_secret_config};
 
 /// One config of one resource, as the table shows it.
 struct ConfigRow<'a> {

@@ -36,9 +36,9 @@ use super::facts::Facts;
 use super::query::Query;
 use super::reader::{Metadata, Reader};
 use super::response::{self, Error, Response};
-use crate::observer::history::filter::Filter;
-use crate::observer::source::past::{At, Start, Target};
-use crate::observer::source::point::{dated, parse_at};
+use crate::inspection::history::filter::Filter;
+use crate::inspection::source::past::{At, Start, Target};
+use crate::inspection::source::point::{dated, parse_at};
 
 const HTML: &str = "text/html; charset=utf-8";
 

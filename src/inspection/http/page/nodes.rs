@@ -18,9 +18,9 @@ use super::search::Values;
 use super::table::{Size, Table};
 use super::words::{address, ago, is_blank, optional, prose, state, text};
 use super::{changes, partitions, protections, verdict};
-use crate::observer::history::filter::Filter;
-use crate::observer::http::response::Error;
-use crate::observer::http::workers::in_parallel;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::http::response::Error;
+use crate::inspection::http::workers::in_parallel;
 
 const BROKER_COLUMNS: [&str; 12] = [
     "Broker",

@@ -16,7 +16,7 @@ use super::request::Page;
 use super::search::{Rank, SEPARATOR, best_first};
 use super::table::{Size, Table};
 use super::words::{healthy_state, optional, state};
-use crate::observer::http::response::Error;
+use crate::inspection::http::response::Error;
 
 const COLUMNS: [&str; 4] = [
     "Partition|name",

@@ -8,7 +8,7 @@ use maud::{Html, html};
 use super::request::Page;
 use super::undo;
 use super::words::{ago, text};
-use crate::observer::history::client_events::ChangeLog;
+use crate::inspection::history::client_events::ChangeLog;
 
 /// The events from which these changes are selected.
 pub(super) fn change_log(page: &Page<'_>) -> ChangeLog {

@@ -10,12 +10,12 @@ use maud::{Html, html};
 
 use super::gaps::Gaps;
 use super::search::Term;
-use crate::observer::history::change::Change;
-use crate::observer::history::feed::Event;
-use crate::observer::http::facts::Facts;
-use crate::observer::http::query::Query;
-use crate::observer::http::reader::{Metadata, Reader};
-use crate::observer::source::topic_history::TopicHistory;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::feed::Event;
+use crate::inspection::http::facts::Facts;
+use crate::inspection::http::query::Query;
+use crate::inspection::http::reader::{Metadata, Reader};
+use crate::inspection::source::topic_history::TopicHistory;
 
 /// The state of what the metadata shows as healthy, if the metadata may be stale.
 pub(super) const UNKNOWN: &str = "unknown";
@@ -52,7 +52,7 @@ pub(super) struct Page<'a> {
 }
 
 /// The topic whose history the view shows.
-pub(in crate::observer::http) fn topic_of(query: &Query) -> Option<&str> {
+pub(in crate::inspection::http) fn topic_of(query: &Query) -> Option<&str> {
     match query.get("view")? {
         "topic" => query.get("name"),
         "changes" | "undo" => query.get("topic"),

@@ -11,8 +11,8 @@ use maud::{Html, html};
 use super::gaps::describe_gap;
 use super::graph::{self, COLUMNS};
 use super::request::Page;
-use crate::observer::history::change::Change;
-use crate::observer::history::feed::Event;
+use crate::inspection::history::change::Change;
+use crate::inspection::history::feed::Event;
 
 /// The periods that end with the log: parameter, label and milliseconds.
 const LENGTHS: [(&str, &str, i64); 4] = [

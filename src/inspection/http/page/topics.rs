@@ -20,10 +20,10 @@ use super::search::{Rank, Values};
 use super::table::{Size, Table};
 use super::words::{config_value, healthy_state, optional, state, text};
 use super::{acls, changes, deleted, partitions, verdict};
-use crate::observer::history::change::config_time;
-use crate::observer::history::filter::Filter;
-use crate::observer::http::response::Error;
-use crate::observer::tree::secrets::is_secret_config;
+use crate::inspection::history::change::config_time;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::http::response::Error;
+use crate::inspection::tree::secrets::is_secret_config;
 
 /// The maximum number of config values that the list shows of a topic.
 const VALUES_MAX: usize = 2;

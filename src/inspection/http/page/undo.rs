@@ -15,17 +15,17 @@ use tokio::runtime::Handle;
 
 use super::request::Page;
 use super::words::{command, optional, prose, sentence, state, text};
-use crate::observer::history::causes::{Line, Sentence, Subject, requester};
-use crate::observer::history::change::{Change, is_shortened};
-use crate::observer::history::feed::Event;
-use crate::observer::history::filter::Filter;
-use crate::observer::history::undo::{self, Checklist, Command, ListedStep, Progress};
-use crate::observer::http::opened_undos::UndoKey;
-use crate::observer::http::query::Query;
-use crate::observer::http::reader::Reader;
-use crate::observer::http::response::Error;
-use crate::observer::source::broker_defaults::topic_defaults;
-use crate::observer::source::past::{At, Target};
+use crate::inspection::history::causes::{Line, Sentence, Subject, requester};
+use crate::inspection::history::change::{Change, is_shortened};
+use crate::inspection::history::feed::Event;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::history::undo::{self, Checklist, Command, ListedStep, Progress};
+use crate::inspection::http::opened_undos::UndoKey;
+use crate::inspection::http::query::Query;
+use crate::inspection::http::reader::Reader;
+use crate::inspection::http::response::Error;
+use crate::inspection::source::broker_defaults::topic_defaults;
+use crate::inspection::source::past::{At, Target};
 
 /// The parameter that only the refreshes of an undo send: the offset at which it was opened.
 pub(super) const OPENED: &str = "opened";

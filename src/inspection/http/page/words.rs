@@ -9,9 +9,9 @@ use maud::{Html, ToHtml, html};
 use regex::Regex;
 
 use super::request::Page;
-use crate::observer::history::causes::{Sentence, Subject};
-use crate::observer::history::change::config_time;
-use crate::observer::tree::iso_time;
+use crate::inspection::history::causes::{Sentence, Subject};
+use crate::inspection::history::change::config_time;
+use crate::inspection::tree::iso_time;
 
 /// A longer value shows only its first lines, until it is clicked.
 const UNFOLDED_BYTES_MAX: usize = 600;

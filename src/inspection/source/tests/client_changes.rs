@@ -11,18 +11,18 @@ use kraftd_core::records::{
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use kraftd_diagnosis::Scope;
-use kraftd_shell::storage::reader::log_path;
+use kraftd_storage::reader::log_path;
 
-use crate::observer::history::change::Change;
-use crate::observer::history::client_events::{ChangeLog, LARGE_TOPIC_PARTITIONS};
-use crate::observer::history::feed::{Event, Feed};
-use crate::observer::history::scanner::CHANGES_MAX;
-use crate::observer::source::client_changes::{RecentChange, RecentChanges};
-use crate::observer::source::origin::Origin;
-use crate::observer::source::past::Start;
-use crate::observer::source::recent::Recent;
-use crate::observer::tree::Provenance;
-use crate::observer::tree::tests::{TOPIC_ID, config, feature, image, quota, records, topic};
+use crate::inspection::history::change::Change;
+use crate::inspection::history::client_events::{ChangeLog, LARGE_TOPIC_PARTITIONS};
+use crate::inspection::history::feed::{Event, Feed};
+use crate::inspection::history::scanner::CHANGES_MAX;
+use crate::inspection::source::client_changes::{RecentChange, RecentChanges};
+use crate::inspection::source::origin::Origin;
+use crate::inspection::source::past::Start;
+use crate::inspection::source::recent::Recent;
+use crate::inspection::tree::Provenance;
+use crate::inspection::tree::tests::{TOPIC_ID, config, feature, image, quota, records, topic};
 
 const ALLOW: i8 = 3;
 const DENY: i8 = 2;

@@ -15,19 +15,19 @@ use kraftd_core::records::{
 use kraftd_core::types::{Epoch, Offset, SplitMix, Timestamp, Uuid};
 use kraftd_diagnosis::facts::series::SeriesRecorder;
 use kraftd_diagnosis::{Counts, CountsRecorder};
-use kraftd_shell::storage::copy::CopiedSegment;
+use kraftd_storage::copy::CopiedSegment;
 
-use crate::observer::history::causes::Causes;
-use crate::observer::history::feed::{Event, Feed};
-use crate::observer::history::filter::Filter;
-use crate::observer::history::tests::derive::{RandomLog, batch_at};
-use crate::observer::source::history_follower::HistoryFollower;
-use crate::observer::source::live::Live;
-use crate::observer::source::past::Start;
-use crate::observer::source::recent::EVENTS_MAX;
+use crate::inspection::history::causes::Causes;
+use crate::inspection::history::feed::{Event, Feed};
+use crate::inspection::history::filter::Filter;
+use crate::inspection::history::tests::derive::{RandomLog, batch_at};
+use crate::inspection::source::history_follower::HistoryFollower;
+use crate::inspection::source::live::Live;
+use crate::inspection::source::past::Start;
+use crate::inspection::source::recent::EVENTS_MAX;
 
 /// Follows the log in `dir`, as a node does that has started without a snapshot.
-pub(in crate::observer::source) fn follow(
+pub(in crate::inspection::source) fn follow(
     dir: &Path,
     published: &PublishedState,
 ) -> (HistoryFollower, Live) {

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::types::{Epoch, Offset};
-use kraftd_shell::storage::formats::vote_file::{VOTE_FILE, VoteFile};
-use kraftd_shell::storage::listing::PARTITION_DIR;
-use kraftd_shell::storage::recovery::recorded_loss::RecordedLoss;
-use kraftd_shell::storage::verify::metadata::Metadata;
-use kraftd_shell::storage::verify::{Severity, verify};
+use kraftd_storage::formats::vote_file::{VOTE_FILE, VoteFile};
+use kraftd_storage::listing::PARTITION_DIR;
+use kraftd_storage::recovery::recorded_loss::RecordedLoss;
+use kraftd_storage::verify::metadata::Metadata;
+use kraftd_storage::verify::{Severity, verify};
 use tempfile::TempDir;
 
-use crate::observer::source::past::{self, At, Past};
-use crate::observer::source::point::parse_at;
+use crate::inspection::source::past::{self, At, Past};
+use crate::inspection::source::point::parse_at;
 
 const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped";
 

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 
 use super::*;
 
-pub(in crate::observer) const TOPIC_ID: Uuid = Uuid::from_u128(0x1000);
+pub(in crate::inspection) const TOPIC_ID: Uuid = Uuid::from_u128(0x1000);
 
-pub(in crate::observer) fn topic(name: &str, id: u128, partitions: i32) -> Vec<Record> {
+pub(in crate::inspection) fn topic(name: &str, id: u128, partitions: i32) -> Vec<Record> {
     let topic_id = Uuid::from_u128(id);
     let mut records = vec![
         TopicRecord {
@@ -42,7 +42,7 @@ pub(in crate::observer) fn topic(name: &str, id: u128, partitions: i32) -> Vec<R
     records
 }
 
-pub(in crate::observer) fn config(kind: i8, name: &str, key: &str, value: &str) -> Record {
+pub(in crate::inspection) fn config(kind: i8, name: &str, key: &str, value: &str) -> Record {
     ConfigRecord {
         resource_type: kind,
         resource_name: name.to_owned(),
@@ -53,7 +53,11 @@ pub(in crate::observer) fn config(kind: i8, name: &str, key: &str, value: &str) 
     .into()
 }
 
-pub(in crate::observer) fn quota(parts: &[(&str, Option<&str>)], key: &str, value: f64) -> Record {
+pub(in crate::inspection) fn quota(
+    parts: &[(&str, Option<&str>)],
+    key: &str,
+    value: f64,
+) -> Record {
     let entity = parts.iter().map(|(kind, name)| EntityData {
         entity_type: (*kind).to_owned(),
         entity_name: name.map(str::to_owned),
@@ -68,7 +72,7 @@ pub(in crate::observer) fn quota(parts: &[(&str, Option<&str>)], key: &str, valu
     .into()
 }
 
-pub(in crate::observer) fn feature(name: &str, feature_level: i16) -> Record {
+pub(in crate::inspection) fn feature(name: &str, feature_level: i16) -> Record {
     FeatureLevelRecord {
         name: name.to_owned(),
         feature_level,
@@ -77,7 +81,7 @@ pub(in crate::observer) fn feature(name: &str, feature_level: i16) -> Record {
     .into()
 }
 
-pub(in crate::observer) fn records() -> Vec<Record> {
+pub(in crate::inspection) fn records() -> Vec<Record> {
     let mut records: Vec<Record> = vec![
         feature("metadata.version", 33),
         feature("transaction.version", 2),
@@ -140,7 +144,7 @@ pub(in crate::observer) fn records() -> Vec<Record> {
     records
 }
 
-pub(in crate::observer) fn image() -> Image {
+pub(in crate::inspection) fn image() -> Image {
     let mut image = Image::empty();
     for (offset, record) in (0..).zip(records()) {
         image.replay(&record, Offset(offset)).unwrap();

@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::probe::{LIMIT, connect};
-use crate::config::HostPort;
+use kraftd_config::HostPort;
 
 /// Behind a firewall, each probe takes its whole time limit, so many must run at once.
 const SOCKETS_MAX: usize = 256;

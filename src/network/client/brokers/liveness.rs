@@ -72,7 +72,7 @@ async fn begin_handshake(mut stream: TcpStream, host: &str) -> anyhow::Result<()
         .with_root_certificates(RootCertStore::empty())
         .with_no_client_auth();
     // A proxy in front of the broker routes by this name.
-    let name = crate::net::server_name(host)?;
+    let name = kraftd_security::transport::server_name(host)?;
     let mut client_hello = Vec::new();
     ClientConnection::new(Arc::new(config), name)?.write_tls(&mut client_hello)?;
 

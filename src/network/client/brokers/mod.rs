@@ -41,8 +41,8 @@ pub use self::rounds::Rounds;
 pub use self::trial::Trier;
 use super::catch_panic;
 use super::peer::PeerSettings;
-use crate::net::aside;
 pub use crate::wire::log_ends::Edge;
+use kraftd_security::transport::aside;
 
 /// Runs the probes and queries of the controller.
 pub struct SafeguardClient {
@@ -106,7 +106,7 @@ mod tests {
     use kraftd_core::types::{BrokerEpoch, NodeId};
 
     use super::*;
-    use crate::config::SecurityProtocol;
+    use kraftd_config::SecurityProtocol;
 
     #[tokio::test]
     async fn query_runs_aside() {

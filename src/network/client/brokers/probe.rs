@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::client::peer::{dial, resolver};
-use crate::config::HostPort;
+use kraftd_config::HostPort;
 
 /// Limits the concurrent probes whose [`LIMIT`] includes the wait for a slot.
 static SLOTS: Semaphore = Semaphore::const_new(8);

@@ -17,9 +17,9 @@ use super::client::{BrokerClient, Recipient};
 use super::kept::Kept;
 use crate::client::peer::shared::PeerSettings;
 use crate::client::peer::shared::SharedOutgoing;
-use crate::config::HostPort;
 use crate::lock;
 use crate::open_files::OpenFiles;
+use kraftd_config::HostPort;
 
 /// How long to wait for each response of a broker, unless the client config sets a timeout.
 pub const BROKER_TIMEOUT: Duration = Duration::from_secs(10);

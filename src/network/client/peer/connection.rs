@@ -23,12 +23,12 @@ use super::protocol::{self, Protocol};
 use super::resolver::{self, Resolver};
 use super::shared::{Outgoing, PeerSettings};
 use super::steps::Steps;
-use crate::config::HostPort;
-use crate::net::{Expiry, Stream};
 use crate::wire::check::Shape;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_requests::{self as apis, Api};
 use crate::wire::raft::client_responses::{self as responses};
+use kraftd_config::HostPort;
+use kraftd_security::transport::{Expiry, Stream};
 
 /// An open connection to a controller. After an error other than [`CallFault::Unsupported`] it is
 /// unusable. It does not re-authenticate.

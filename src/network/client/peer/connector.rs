@@ -28,9 +28,9 @@ use super::shared::Shared;
 use super::status::PeerStatus;
 use super::steps::Steps;
 use super::{connection, detour};
-use crate::config::HostPort;
 use crate::lock;
 use crate::wire::frame::LENGTH_BYTES;
+use kraftd_config::HostPort;
 
 /// The most requests to one node that may wait to be sent or answered.
 pub(super) const WAITING_MAX: usize = 8;

@@ -16,10 +16,10 @@ use kraftd_core::types::{Epoch, ErrorCode, NodeId};
 
 use super::connection::Connection;
 use super::errors::{PeerError, other_api};
-use crate::config::HostPort;
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses};
 use crate::wire::shapes;
+use kraftd_config::HostPort;
 
 /// The EndpointType of brokers and of controllers (KIP-919).
 const BROKERS: i8 = 1;

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::connection::Connection;
 use super::errors::PeerError;
 use super::shared::PeerSettings;
-use crate::config::HostPort;
+use kraftd_config::HostPort;
 
 /// Connects to the leader `node`. Uses one of [`PeerSettings::entrances`], the addresses that the
 /// operator gave, if `node` responds there as the leader. Otherwise uses `direct`, which connects

@@ -16,7 +16,7 @@ use super::errors::{PeerError, fault_of, of_handshake};
 use super::login::log_in;
 use super::steps::Steps;
 use crate::client::Outgoing;
-use crate::net::Stream;
+use kraftd_security::transport::Stream;
 
 /// An idle connection fails after so many TCP keepalive probes without a response.
 const PROBES_MAX: u32 = 5;

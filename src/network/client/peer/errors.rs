@@ -7,8 +7,8 @@ use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason};
 use kraftd_core::raft::CallFault;
 
 use crate::client::panics::QueryPanic;
-use crate::net::{Tls, TlsFailure};
 use crate::wire::raft::client_responses::Garbage;
+use kraftd_security::transport::{Tls, TlsFailure};
 
 /// Why there is no connection, or no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use super::errors::{PeerError, of_handshake, rejected, silent, text_of};
 use super::protocol::request_frame;
 use super::steps::Steps;
-use crate::auth::ClientLogin;
-use crate::net::wall_clock;
 use crate::wire::check::{Cursor, ShapeFault};
 use crate::wire::raft::client_requests::put;
+use kraftd_security::auth::ClientLogin;
+use kraftd_security::transport::wall_clock;
 
 /// The version of SaslHandshake after which tokens are sent inside SaslAuthenticate.
 const HANDSHAKE_VERSION: i16 = 1;

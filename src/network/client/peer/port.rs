@@ -13,8 +13,8 @@ use super::errors::PeerError;
 use super::shared::{PeerSettings, protocol_with};
 use super::{dial, resolver};
 use crate::client::Outgoing;
-use crate::config::HostPort;
-use crate::net::{Stream, TlsFailure};
+use kraftd_config::HostPort;
+use kraftd_security::transport::{Stream, TlsFailure};
 
 /// How many listeners of controllers a message names.
 const LISTENERS_MAX: usize = 10;

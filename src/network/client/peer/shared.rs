@@ -8,10 +8,10 @@ use kraftd_core::node::Event;
 use kraftd_core::types::{NodeId, SecurityProtocol};
 
 use super::resolver::Resolver;
-use crate::auth::ClientLogin;
-use crate::config::HostPort;
-use crate::config::client::ClientNames;
-use crate::net::Tls;
+use kraftd_config::HostPort;
+use kraftd_config::client::ClientNames;
+use kraftd_security::auth::ClientLogin;
+use kraftd_security::transport::Tls;
 
 /// The settings of connections to other controllers.
 #[derive(Clone, Debug)]

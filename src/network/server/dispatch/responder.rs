@@ -10,13 +10,13 @@ use kraftd_core::types::{ApiError, ErrorCode};
 use tokio::time::Instant;
 
 use super::refused::Sender;
-use crate::buffers;
 use crate::server::core::Answer;
 use crate::server::metrics::METRICS;
 use crate::server::sending::{Payload, ResponseFrame};
 use crate::wire::api_table::Api;
 use crate::wire::check::CheckedBody;
 use crate::wire::{frame, old_versions, responses};
+use kraftd_storage::buffers;
 
 /// What a response needs of its request.
 #[derive(Clone, Debug)]

@@ -18,9 +18,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{ListenerLimits, hosts};
-use crate::config::{self, Provided};
 use crate::server::dispatch::Dispatch;
 use crate::server::listener::Shared;
+use kraftd_config::Provided;
 
 /// How often the metadata is compared with the limits in use.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ const OVERRIDES: &str = "max.connections.per.ip.overrides";
 pub(in crate::server) struct DynamicLimits {
     pub(in crate::server) shared: Arc<Shared<Dispatch>>,
     pub(in crate::server) listeners: Vec<Arc<ListenerLimits>>,
-    pub(in crate::server) sockets: config::Sockets,
+    pub(in crate::server) sockets: kraftd_config::Sockets,
     pub(in crate::server) providers: Provided,
 }
 
@@ -66,7 +66,7 @@ fn dynamic<'a>(image: &'a Image, node: NodeId, key: &str) -> impl Iterator<Item 
 fn values(
     image: &Image,
     node: NodeId,
-    sockets: &config::Sockets,
+    sockets: &kraftd_config::Sockets,
     listeners: &[(&str, (u32, u32))],
     resolved: &Resolved,
 ) -> Values {
@@ -83,10 +83,10 @@ fn values(
         overrides.map(|(host, max)| (host.clone(), *max)).collect()
     };
     let overrides = dynamic(image, node, OVERRIDES).find_map(|text| match resolved.get(text) {
-        None => config::per_ip_overrides(text).ok(),
+        None => kraftd_config::per_ip_overrides(text).ok(),
         // The lookup of a host name would send the provider's value to a name server.
         Some(value) => {
-            let entries = config::per_ip_overrides(value.as_deref()?).ok()?;
+            let entries = kraftd_config::per_ip_overrides(value.as_deref()?).ok()?;
             let is_address = |(host, _): &(String, u32)| Host::new(host).address().is_some();
             entries.iter().all(is_address).then_some(entries)
         }
@@ -107,7 +107,7 @@ fn values(
         blocks_all: false,
     };
 
-    if config::blocks_all(values.per_ip, &values.overrides) {
+    if kraftd_config::blocks_all(values.per_ip, &values.overrides) {
         values.per_ip = sockets.connections_per_ip_max;
         values.overrides = file_overrides();
         values.blocks_all = true;
@@ -175,7 +175,7 @@ fn warnings(
     let invalid = overrides
         .filter(|text| !resolved.contains_key(*text))
         .filter_map(|text| {
-            let reason = config::per_ip_overrides(text).err()?.to_string();
+            let reason = kraftd_config::per_ip_overrides(text).err()?.to_string();
             let text = quote(text);
             Some(format!(
                 "{OVERRIDES}={text} has no effect: it {}",

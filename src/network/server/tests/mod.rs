@@ -1,6 +1,7 @@
 //! The whole server on loopback sockets, with a mock core.
 
 mod connection;
+mod refused_config;
 mod sending;
 mod sockets;
 mod traffic;

@@ -11,7 +11,7 @@ use super::*;
 use crate::server::closing::Closing;
 use crate::server::limits::budget::Reservation;
 use crate::server::sending::{Payload, ResponseFrame, send};
-use crate::storage::threads::FilePart;
+use kraftd_storage::threads::FilePart;
 
 const PART_BYTES: usize = 300_001;
 
@@ -21,7 +21,7 @@ fn download() -> (ResponseFrame, Vec<u8>) {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(&content).unwrap();
 
-    let part = Payload::File(FilePart::whole(file.path()));
+    let part = Payload::File(FilePart::whole(file.path()).unwrap());
     let frame = ResponseFrame {
         payload: Some((part, Bytes::from_static(b"end"))),
         ..Bytes::from_static(b"start").into()

@@ -40,7 +40,7 @@ async fn client_gets_versions_controllers_and_records() {
 #[tokio::test]
 async fn ipv6_loopback_is_served_if_the_system_has_it() {
     if std::net::TcpListener::bind("[::1]:0").is_err() {
-        return crate::tests::skip_test("IPv6");
+        return kraftd_test_support::skip_test("IPv6");
     }
     let at = serve(&[Some("::1"), None]).await;
     for address in &at.addresses {

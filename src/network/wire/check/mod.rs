@@ -776,7 +776,7 @@ pub(crate) mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 128, ..crate::tests::seeded_config() })]
+        #![proptest_config(ProptestConfig { cases: 128, ..kraftd_test_support::seeded_config() })]
 
         #[test]
         fn first_items_are_a_valid_body(seed: u64) {

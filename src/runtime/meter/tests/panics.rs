@@ -5,8 +5,8 @@ use std::net::TcpListener;
 use kraftd_common::reason::Reason;
 use kraftd_core::records::Endpoint;
 use kraftd_diagnosis::facts::meter::job::Pace;
-use kraftd_shell::client::QueryPanic;
-use kraftd_shell::client::brokers::Rounds;
+use kraftd_network::client::QueryPanic;
+use kraftd_network::client::brokers::Rounds;
 
 use super::*;
 

@@ -10,16 +10,16 @@ use kraftd_core::image::{Image, ReplayFault};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{Record, RemoveAccessControlEntryRecord, UserScramCredentialRecord};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Uuid};
-use kraftd_shell::storage::reader::log_path;
-use kraftd_shell::storage::snapshot::SnapshotWriter;
-use kraftd_shell::storage::verify::State as _;
-use kraftd_shell::storage::verify::metadata::Metadata;
+use kraftd_storage::reader::log_path;
+use kraftd_storage::snapshot::SnapshotWriter;
+use kraftd_storage::verify::State as _;
+use kraftd_storage::verify::metadata::Metadata;
 
 use super::mirror::{Mirror, Original};
-use crate::observer::history::change::Change;
-use crate::observer::source::events::{self, Span};
-use crate::observer::source::past::{self, At};
-use crate::observer::source::rehearsal;
+use crate::inspection::history::change::Change;
+use crate::inspection::source::events::{self, Span};
+use crate::inspection::source::past::{self, At};
+use crate::inspection::source::rehearsal;
 use crate::runtime::{credentials, snapshot};
 
 const ACL: Uuid = Uuid::from_u128(77);

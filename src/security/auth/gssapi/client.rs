@@ -11,7 +11,7 @@ use super::error::GssapiError;
 use super::{Identity, NO_LAYER, acquire};
 use crate::auth::jaas::Entry;
 use crate::auth::{ClientExchange, SaslClientError};
-use crate::config::{Finding, Scope};
+use kraftd_config::{Finding, Scope};
 
 /// The client side of GSSAPI with its principal and service name.
 pub(in crate::auth) struct Initiator(Identity);

@@ -20,7 +20,7 @@ pub(super) use server::Acceptor;
 
 use super::finding;
 use super::jaas::{self, Entry, hidden};
-use crate::config::{Config, Finding, Scope, Severity, jvm};
+use kraftd_config::{Config, Finding, Scope, Severity, jvm};
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "GSSAPI";

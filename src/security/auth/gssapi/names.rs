@@ -3,7 +3,7 @@
 use kraftd_core::types::quote;
 use regex::{Captures, Regex};
 
-use crate::config::java_pattern::{Pattern, Replacement, SyntaxError};
+use kraftd_config::java_pattern::{Pattern, Replacement, SyntaxError};
 
 /// The rules in order, and the node's own realm.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use super::names::Rules;
 use super::{Identity, NO_LAYER, acquire, default_realm, text};
 use crate::auth::jaas::{Entry, hidden};
 use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep, finding};
-use crate::config::{Finding, Scope, Severity};
+use kraftd_config::{Finding, Scope, Severity};
 
 const RULES: &str = "sasl.kerberos.principal.to.local.rules";
 

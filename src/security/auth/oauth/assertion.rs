@@ -13,10 +13,10 @@ use uuid::Uuid;
 use super::claims::{Claims, Jwt, decode};
 use super::endpoint::check_allowed;
 use super::error::TokenError;
-use crate::config::jvm::Options;
-use crate::config::report::Report;
-use crate::config::{Scope, Secret, Severity};
 use crate::pki::{self, DecryptError};
+use kraftd_config::jvm::Options;
+use kraftd_config::report::Report;
+use kraftd_config::{Scope, Secret, Severity};
 
 const PREFIX: &str = "sasl.oauthbearer.assertion.";
 const ALLOWED_FILES: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";

@@ -18,9 +18,9 @@ use super::request::{Grant, Request};
 use super::signed::claim_name;
 use crate::auth::jaas::Entry;
 use crate::auth::{ClientExchange, JAVA_PLUGIN, SaslClientError};
-use crate::config::jvm::{self, Options};
-use crate::config::report::Report;
-use crate::config::{Finding, Scope, Severity};
+use kraftd_config::jvm::{self, Options};
+use kraftd_config::report::Report;
+use kraftd_config::{Finding, Scope, Severity};
 
 const JAAS: &str = "sasl.jaas.config";
 const HANDLER: &str = "sasl.login.callback.handler.class";

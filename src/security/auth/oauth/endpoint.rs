@@ -8,9 +8,9 @@ use hyper::http::uri::Scheme;
 use kraftd_core::types::Host;
 
 use super::proxy::{Proxies, bracketed};
-use crate::config::Severity;
-use crate::config::jvm::Options;
-use crate::config::report::Report;
+use kraftd_config::Severity;
+use kraftd_config::jvm::Options;
+use kraftd_config::report::Report;
 
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 

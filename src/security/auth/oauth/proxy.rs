@@ -4,7 +4,7 @@ use std::fmt;
 
 use kraftd_core::types::quote;
 
-use crate::config::jvm::Options;
+use kraftd_config::jvm::Options;
 
 /// The patterns of loopback hosts. Java adds them to every `http.nonProxyHosts` that is not empty.
 const LOOPBACK: &str = "localhost|127.*|[::1]|0.0.0.0|[::0]";

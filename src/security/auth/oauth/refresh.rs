@@ -2,7 +2,7 @@
 
 use kraftd_core::types::Timestamp;
 
-use crate::config::Scope;
+use kraftd_config::Scope;
 
 /// The configs that decide when a token is refreshed.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -13,9 +13,9 @@ use super::assertion::{Assertion, AssertionError, ReadFile};
 use super::endpoint::{HttpUrl, Trust};
 use super::error::TokenResponseError;
 use super::proxy::Proxies;
-use crate::config::jvm::Options;
-use crate::config::report::Report;
-use crate::config::{Scope, Severity};
+use kraftd_config::jvm::Options;
+use kraftd_config::report::Report;
+use kraftd_config::{Scope, Severity};
 
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";

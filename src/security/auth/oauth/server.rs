@@ -15,9 +15,9 @@ use super::proxy::Proxies;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
 use crate::auth::{JAVA_PLUGIN, Login, LoginError, SaslServerError, ServerExchange, ServerStep};
-use crate::config::jvm::{self, Options};
-use crate::config::report::Report;
-use crate::config::{Finding, Scope, Severity};
+use kraftd_config::jvm::{self, Options};
+use kraftd_config::report::Report;
+use kraftd_config::{Finding, Scope, Severity};
 
 const HANDLER: &str = "sasl.server.callback.handler.class";
 const HANDLER_SIGNED: &str =

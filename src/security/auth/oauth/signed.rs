@@ -7,8 +7,8 @@ use super::claims::{self, Claims, Jwt};
 use super::error::{ClaimProblem, TokenError};
 use super::keys::KeySet;
 use crate::auth::Login;
-use crate::config::Severity;
-use crate::config::report::Report;
+use kraftd_config::Severity;
+use kraftd_config::report::Report;
 
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::auth::*;
-use crate::config::{Finding, Scope, Severity};
+use kraftd_config::{Finding, Scope, Severity};
 
 const NOW: Timestamp = Timestamp(1_000);
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";

@@ -5,7 +5,7 @@ mod exchanges;
 use std::collections::BTreeMap;
 
 use super::jaas::Entry;
-use crate::config::Scope;
+use kraftd_config::Scope;
 
 /// The mechanism of a listener, with these keys of its own.
 pub(crate) fn oauth(texts: &BTreeMap<String, String>) -> Scope {

@@ -12,7 +12,7 @@ use super::failures::{Failures, Retries};
 use super::http::{Call, Client};
 use super::{check_trust, config_error, file};
 use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Validator};
-use crate::config::{Finding, Scope};
+use kraftd_config::{Finding, Scope};
 
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// The interval of checks for a changed file.

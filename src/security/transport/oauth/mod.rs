@@ -15,7 +15,7 @@ pub use tokens::{follow_tokens, load_token, renew};
 use super::http::{self, BYTES_MAX};
 use crate::auth::finding;
 use crate::auth::oauth::{HttpUrl, Trust};
-use crate::config::{Finding, FindingKind, Scope, Severity};
+use kraftd_config::{Finding, FindingKind, Scope, Severity};
 
 const JAAS: &str = "sasl.jaas.config";
 

@@ -17,8 +17,8 @@ use super::file;
 use super::http::{Answer, Call, Client};
 use super::{JAAS, check_trust, config_error};
 use crate::auth::oauth::{Origin, Request, TokenSource};
-use crate::config::{Finding, Scope};
-use crate::net::wall_clock;
+use crate::transport::wall_clock;
+use kraftd_config::{Finding, Scope};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The timeout where the configuration sets none.

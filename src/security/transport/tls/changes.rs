@@ -3,9 +3,9 @@
 use kraftd_core::types::quote;
 
 use super::load::Loaded;
-use crate::config::Scope;
-use crate::config::report::Problem;
 use crate::pki::fold;
+use kraftd_config::Scope;
+use kraftd_config::report::Problem;
 
 /// Checks that a reload changes the keystore and the truststore only as Kafka allows.
 ///

@@ -6,8 +6,8 @@ use kraftd_core::types::quote;
 use thiserror::Error;
 
 use super::words::{self, Role};
-use crate::config::Finding;
 use crate::pki::CertificateError;
+use kraftd_config::Finding;
 
 /// The `ssl.*` configs, or the keystore or truststore that they name, are unusable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -5,8 +5,8 @@ use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_core::types::Timestamp;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use crate::net::wall_clock;
 use crate::pki::Certificate;
+use crate::transport::wall_clock;
 
 const DAY_MS: i64 = 86_400_000;
 
@@ -56,7 +56,7 @@ impl Expiry {
 
     /// Judges how long the accepted chain of a peer stays valid. An intermediate certificate can
     /// expire first.
-    pub(crate) fn judge(chain: &[CertificateDer<'_>]) -> Option<Handshake> {
+    pub fn judge(chain: &[CertificateDer<'_>]) -> Option<Handshake> {
         let now = wall_clock();
         let certificates = chain.iter().filter_map(|der| Certificate::parse(der).ok());
         let expiries = certificates.map(|link| Self::new(String::new(), link.starts, link.ends));

@@ -17,10 +17,10 @@ use super::settings::{ClientAuth, Settings, Source, Usage};
 use super::trust::Trust;
 use super::verify::{Clients, Servers};
 use super::{outdated, signature, sources, words};
-use crate::config::report::{Problem, Report};
-use crate::config::{Finding, Scope, SecurityProtocol, Severity, jvm};
-use crate::net::wall_clock;
 use crate::pki::{Certificate, Naming, StoreContent};
+use crate::transport::wall_clock;
+use kraftd_config::report::{Problem, Report};
+use kraftd_config::{Finding, Scope, SecurityProtocol, Severity, jvm};
 
 /// The data for handshakes, built from one state of the configs and files.
 pub(super) struct Loaded {

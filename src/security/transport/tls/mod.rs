@@ -43,8 +43,8 @@ use words::Role;
 use super::aside;
 use super::connect_error::{ConnectError, TlsFailure};
 use super::stream::{Stream, is_alert};
-use crate::config::report::Report;
-use crate::config::{Finding, Scope, SecurityProtocol};
+use kraftd_config::report::Report;
+use kraftd_config::{Finding, Scope, SecurityProtocol};
 
 /// The TLS of one listener. Cheap to clone; a reload applies to all clones.
 #[derive(Clone)]
@@ -61,7 +61,7 @@ struct Shared {
 const HANDSHAKE: u8 = 0x16;
 
 /// The name or IP address for which the server at `host` must have a certificate.
-pub(crate) fn server_name(host: &str) -> Result<ServerName<'static>, InvalidDnsNameError> {
+pub fn server_name(host: &str) -> Result<ServerName<'static>, InvalidDnsNameError> {
     match Host::new(host).address() {
         Some(address) => Ok(address.into()),
         None => host.to_owned().try_into(),
@@ -224,13 +224,13 @@ impl Tls {
     }
 
     /// Whether TLS itself has ended a connection, not the network.
-    pub(crate) fn is_refusal(error: &io::Error) -> bool {
+    pub fn is_refusal(error: &io::Error) -> bool {
         error.kind() == io::ErrorKind::InvalidData
     }
 
     /// Why TLS has ended a connection to a server, in the handshake or later. `None` for errors of
     /// the network.
-    pub(crate) fn failure(error: &io::Error) -> Option<TlsFailure> {
+    pub fn failure(error: &io::Error) -> Option<TlsFailure> {
         match error.get_ref()?.downcast_ref::<ConnectError>() {
             Some(explained) => explained.failure,
             None => words::failure(error),
@@ -246,12 +246,12 @@ impl Tls {
     }
 
     /// Whether the listener refuses a client without a certificate.
-    pub(crate) fn requires_certificate(&self) -> bool {
+    pub fn requires_certificate(&self) -> bool {
         self.shared.loaded.load().requires_certificate
     }
 
     /// Whether the listener asks its clients for certificates.
-    pub(crate) fn checks_clients(&self) -> bool {
+    pub fn checks_clients(&self) -> bool {
         self.shared.loaded.load().checks_clients
     }
 

@@ -10,8 +10,8 @@ use super::load::{Loaded, load};
 use super::self_test::SelfTest;
 use super::settings::Usage;
 use super::{changes, words};
-use crate::config::report::{Problem, Report};
-use crate::config::{Scope, Secret};
+use kraftd_config::report::{Problem, Report};
+use kraftd_config::{Scope, Secret};
 
 /// The configs that the Java controller can change at runtime. It stores changes of other configs
 /// without applying them.

@@ -3,8 +3,8 @@
 use kraftd_core::types::quote;
 use regex::{Captures, Regex};
 
-use crate::config::java_pattern::{Pattern, Replacement};
-use crate::config::report::Problem;
+use kraftd_config::java_pattern::{Pattern, Replacement};
+use kraftd_config::report::Problem;
 
 const KEY: &str = "ssl.principal.mapping.rules";
 

@@ -7,8 +7,8 @@ use super::host;
 use super::load::Loaded;
 use super::own::OwnKey;
 use super::words::{self, Role};
-use crate::config::Severity;
-use crate::config::report::Problem;
+use kraftd_config::Severity;
+use kraftd_config::report::Problem;
 
 const REPLACE: &str = "replace such certificates of all controllers, brokers and tools before you \
                        switch to kraftd, even if the JVM accepts them";

@@ -8,9 +8,9 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-use crate::config::report::{Problem, Report};
-use crate::config::{Scope, Secret, SecurityProtocol};
 use crate::pki::Naming;
+use kraftd_config::report::{Problem, Report};
+use kraftd_config::{Scope, Secret, SecurityProtocol};
 
 pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
 

@@ -8,9 +8,9 @@ use kraftd_core::types::quote;
 use rustls::pki_types::CertificateDer;
 
 use super::settings::Source;
-use crate::config::report::Problem;
-use crate::config::{Secret, jvm};
 use crate::pki::{self, ForeignFormat, KeyEntry, PemError, StoreContent, StoreError};
+use kraftd_config::report::Problem;
+use kraftd_config::{Secret, jvm};
 
 /// The names of the configs of a keystore or truststore, for findings.
 struct Names {
@@ -176,7 +176,7 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
         }
         Ok(_) => Ok(bytes),
         Err(error) => {
-            let error = crate::config::access::describe(path, &error);
+            let error = kraftd_config::access::describe(path, &error);
             let rule = format!("cannot be read: {error}");
             let fix = "point it to a file that kraftd can read";
             Err(Problem::error(names.location, rule, fix))

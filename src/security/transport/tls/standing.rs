@@ -1,6 +1,6 @@
 //! Whether a certificate that is in use would still pass a handshake, here and at other voters.
 
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use kraftd_core::types::credentials::{AuthorityId, Credential, CredentialState, TruststoreDigest};
@@ -11,9 +11,8 @@ use super::authority::{key_id, name_id};
 use super::trust::Trust;
 use super::words::{Cause, Role};
 use super::{Tls, signature};
-use crate::lock;
-use crate::net::Stream;
 use crate::pki::Certificate;
+use crate::transport::Stream;
 
 /// How long a verdict stays in use with the same truststore. It bounds how late an expiry is
 /// noticed; checking the signatures of hundreds of brokers more often would cost too much.
@@ -23,7 +22,7 @@ const VERDICT_AGE_MAX: Duration = Duration::from_secs(10);
 const REPORTED_CERTIFICATES_MAX: usize = 1_000;
 
 /// The certificate chain with which a client has authenticated.
-pub(crate) struct ClientCertificate {
+pub struct ClientCertificate {
     chain: Vec<CertificateDer<'static>>,
     /// The truststore that accepted the chain. Only there may the key of its CA be found.
     first_trust: Arc<Trust>,
@@ -38,7 +37,7 @@ struct Verdict {
 
 impl Tls {
     /// The certificate that the client of a new connection has presented.
-    pub(crate) fn client_certificate(&self, stream: &Stream) -> Option<Arc<ClientCertificate>> {
+    pub fn client_certificate(&self, stream: &Stream) -> Option<Arc<ClientCertificate>> {
         let Stream::Accepted(stream) = stream else {
             return None;
         };
@@ -50,14 +49,17 @@ impl Tls {
     }
 
     /// Whether this listener would accept `certificate` from a client that connects at `now`.
-    pub(crate) fn judge_client(
+    pub fn judge_client(
         &self,
         listener: &str,
         certificate: &ClientCertificate,
         now: UnixTime,
     ) -> Option<Credential> {
         let trust = Arc::clone(&self.shared.loaded.load().trust);
-        let mut last_verdict = lock(&certificate.last_verdict);
+        let mut last_verdict = certificate
+            .last_verdict
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if let Some(last) = &*last_verdict
             && last.trust.as_ptr() == Arc::as_ptr(&trust)
             && last.at.as_secs().abs_diff(now.as_secs()) < VERDICT_AGE_MAX.as_secs()
@@ -83,7 +85,7 @@ impl Tls {
 
     /// The certificate that this listener presents now. The local truststore has no say about it,
     /// because a node need not trust its own CA.
-    pub(crate) fn own_credential(&self, listener: &str, now: UnixTime) -> Option<Credential> {
+    pub fn own_credential(&self, listener: &str, now: UnixTime) -> Option<Credential> {
         let loaded = self.shared.loaded.load();
         let key = loaded.keys.0.first()?;
         let (own, others) = key.certified.cert.split_first()?;
@@ -103,7 +105,7 @@ impl Tls {
     }
 
     /// Describes this listener's truststore for other nodes; `None` if it is too large.
-    pub(crate) fn truststore_digest(&self, listener: &str) -> Option<TruststoreDigest> {
+    pub fn truststore_digest(&self, listener: &str) -> Option<TruststoreDigest> {
         let loaded = self.shared.loaded.load();
         let authorities = loaded.trust.authorities();
         (authorities.len() <= 2 * REPORTED_CERTIFICATES_MAX).then(|| TruststoreDigest {

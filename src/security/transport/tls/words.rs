@@ -6,8 +6,8 @@ use kraftd_core::types::quote;
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible};
 
-use crate::net::TlsFailure;
 use crate::pki::{self, Certificate};
+use crate::transport::TlsFailure;
 
 /// Why a certificate is rejected.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! The log with real files.
 
 use super::*;
-use crate::storage::recovery::OpenOptions;
-use crate::storage::tests::{batch, batch_at, first_of_epoch, open, options};
+use crate::recovery::OpenOptions;
+use crate::tests::{batch, batch_at, first_of_epoch, open, options};
 
 /// Segments of about ten batches.
 fn small(dir: &Path) -> OpenOptions {
@@ -182,7 +182,7 @@ fn truncation_keeps_earlier_records() {
             .unwrap();
         log.sync().unwrap();
         assert_eq!(read_all(&log), (0..=end).collect::<Vec<_>>());
-        crate::storage::tests::vote(&small(dir.path()));
+        crate::tests::vote(&small(dir.path()));
         let (again, recovered) = open(&small(dir.path())).unwrap();
         assert_eq!(recovered.log_end, Offset(end + 1));
         assert_eq!(recovered.epochs, log.epochs());

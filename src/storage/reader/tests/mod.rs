@@ -9,10 +9,10 @@ use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp};
 use tempfile::TempDir;
 
 use super::*;
-use crate::storage::fault::Result;
-use crate::storage::listing::PARTITION_DIR;
-use crate::storage::snapshot::{SnapshotWriter, path as checkpoint_path};
-use crate::storage::tests::{contents, fixture};
+use crate::fault::Result;
+use crate::listing::PARTITION_DIR;
+use crate::snapshot::{SnapshotWriter, path as checkpoint_path};
+use crate::tests::{contents, fixture};
 
 fn id(offset: i64, epoch: i32) -> OffsetAndEpoch {
     OffsetAndEpoch {

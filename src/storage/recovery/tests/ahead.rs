@@ -3,8 +3,8 @@
 use kraftd_core::records::control::{KRaftVersion, KRaftVoter, KRaftVoters};
 
 use super::*;
-use crate::storage::reader::Source;
-use crate::storage::reader::frame::OFFSET_MAX;
+use crate::reader::Source;
+use crate::reader::frame::OFFSET_MAX;
 
 /// The directory of a killed Java node: checkpoints 64, 119 and 190 of epoch 1, log end 192.
 fn killed(kind: &str) -> (TempDir, OpenOptions) {

@@ -9,12 +9,12 @@ use kraftd_core::records::batch::Batch;
 use proptest::prelude::*;
 
 use super::super::*;
-use crate::storage::log::Log;
-use crate::storage::reader::Target;
-use crate::storage::tests::{batch, contents, copy, first_of_epoch, fixture, open, options, vote};
-use crate::storage::verify::metadata::Metadata;
-use crate::storage::{listing, verify};
-use crate::tests::seeded_config;
+use crate::log::Log;
+use crate::reader::Target;
+use crate::tests::{batch, contents, copy, first_of_epoch, fixture, open, options, vote};
+use crate::verify::metadata::Metadata;
+use crate::{listing, verify};
+use kraftd_test_support::seeded_config;
 
 /// The end of the last batch of the newest segment.
 fn end_of_log(dir: &Path) -> Offset {

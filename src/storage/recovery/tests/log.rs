@@ -1,7 +1,7 @@
 //! Recovery of segments and snapshots.
 
 use super::*;
-use crate::storage::formats::vote_file::{GUARD_FILE, VoteFile};
+use crate::formats::vote_file::{GUARD_FILE, VoteFile};
 
 #[test]
 fn missing_directory_is_created_with_empty_log() {
@@ -446,7 +446,7 @@ fn batch_without_records_is_refused() {
         0000018bcfe56800 ffffffffffffffff ffff ffffffff 00000000";
     let before = fs::metadata(log_file(&options)).unwrap().len();
     damage(&log_file(&options), |bytes| {
-        bytes.extend_from_slice(&crate::tests::hex(header));
+        bytes.extend_from_slice(&kraftd_test_support::hex(header));
     });
     let fault = open(&options).unwrap_err();
     assert_eq!(fault.kind, FaultKind::Unsupported, "{fault}");

@@ -14,10 +14,10 @@ use kraftd_core::types::{Epoch, Timestamp};
 use tempfile::TempDir;
 
 use super::*;
-use crate::storage::formats::quorum_state::QUORUM_STATE_FILE;
-use crate::storage::listing;
-use crate::storage::snapshot::{self, SnapshotWriter};
-use crate::storage::tests::{
+use crate::formats::quorum_state::QUORUM_STATE_FILE;
+use crate::listing;
+use crate::snapshot::{self, SnapshotWriter};
+use crate::tests::{
     NOT_FILES, batch, contents, copy, first_of_epoch, fixture, open, options, vote,
 };
 

@@ -6,7 +6,7 @@ use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::types::{ReplicaKey, Uuid};
 
 use super::*;
-use crate::storage::formats::quorum_state;
+use crate::formats::quorum_state;
 
 fn voter_set(ids: &[i32]) -> ControlRecord {
     let voter = |id: &i32| VoterNode {

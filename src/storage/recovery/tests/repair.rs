@@ -3,7 +3,7 @@
 use kraftd_core::raft::{Loss, QuorumState};
 
 use super::*;
-use crate::storage::formats::vote_file::{self, GUARD_FILE, VOTE_FILE, VoteFile};
+use crate::formats::vote_file::{self, GUARD_FILE, VOTE_FILE, VoteFile};
 
 const END_LOST: Option<Loss> = Some(Loss::Records(Epoch(1000), Loss::END_UNKNOWN));
 const UP_TO_30: Option<Loss> = Some(Loss::Records(Epoch(3), Offset(30)));

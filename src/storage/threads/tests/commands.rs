@@ -169,7 +169,7 @@ fn close_cancels_snapshot_before_releasing_lock() {
     let last = running.completions.iter().last();
     assert!(matches!(last, Some(Completion::Closed)), "{last:?}");
     drop(DirLock::acquire(dir.path()).unwrap());
-    let names = crate::storage::listing::sorted_names(&options(dir.path()).dir).unwrap();
+    let names = crate::listing::sorted_names(&options(dir.path()).dir).unwrap();
     assert!(
         names.iter().all(|name| !name.ends_with(".part")),
         "{names:?}"

@@ -7,7 +7,7 @@ use kraftd_core::raft::{FetchResponse, FetchSnapshotResponse, LeaderHint, RaftEr
 use kraftd_core::types::ErrorCode;
 
 use super::*;
-use crate::storage::log::segment::log_path;
+use crate::log::segment::log_path;
 
 const BATCHES: i64 = 300;
 

@@ -11,9 +11,9 @@ use kraftd_core::raft::QuorumState;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Timestamp, Token};
 
 use super::*;
-use crate::storage::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
-use crate::storage::snapshot;
-use crate::storage::tests::{batch, options};
+use crate::formats::epoch_checkpoint::EPOCH_CHECKPOINT_FILE;
+use crate::snapshot;
+use crate::tests::{batch, options};
 
 struct Running {
     disk: Disk,

@@ -8,9 +8,9 @@ use kraftd_core::disk::Content;
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 use super::*;
-use crate::storage::fault::FaultKind;
-use crate::storage::snapshot::cancellation::cancellation;
-use crate::storage::snapshot::{WriteOutcome, path};
+use crate::fault::FaultKind;
+use crate::snapshot::cancellation::cancellation;
+use crate::snapshot::{WriteOutcome, path};
 
 const ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(1),

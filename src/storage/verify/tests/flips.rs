@@ -5,7 +5,7 @@ use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, OffsetAndEpoch};
 
 use super::*;
-use crate::storage::formats::commit_file::{CommitFile, CommitMark};
+use crate::formats::commit_file::{CommitFile, CommitMark};
 
 /// One bit, the sign, all bits.
 const MASKS: [u8; 3] = [0x01, 0x80, 0xff];
@@ -305,14 +305,10 @@ fn flipped_byte_in_quorum_state_is_found_or_harmless() {
     for name in ["4.4.0/lived/dynamic-stopped", "3.9.2/lived/static-stopped"] {
         let small = Small::new(name, 3);
         let path = partition(small.root()).join("quorum-state");
-        let good = crate::storage::formats::quorum_state::read(&path)
-            .unwrap()
-            .unwrap();
+        let good = crate::formats::quorum_state::read(&path).unwrap().unwrap();
         for (at, bytes) in unnoticed(small.root(), &path) {
             fs::write(&path, &bytes).unwrap();
-            let read = crate::storage::formats::quorum_state::read(&path)
-                .unwrap()
-                .unwrap();
+            let read = crate::formats::quorum_state::read(&path).unwrap().unwrap();
             // A later epoch costs an election; other voters are ignored.
             let harmless =
                 read.epoch > good.epoch || read.voted != good.voted || read.voters != good.voters;
@@ -365,7 +361,7 @@ fn flipped_byte_in_other_files_is_found_or_harmless() {
     for (at, bytes) in unnoticed(small.root(), &metadata) {
         let text = String::from_utf8_lossy(&bytes).into_owned();
         assert!(
-            crate::storage::formats::partition_metadata::check(&metadata).unwrap(),
+            crate::formats::partition_metadata::check(&metadata).unwrap(),
             "byte {at}: {text:?}"
         );
     }

@@ -12,11 +12,11 @@ use kraftd_core::types::NodeId;
 use tempfile::TempDir;
 
 use super::*;
-use crate::storage::directory::{self, DirectoryOptions, PARTITION_DIR};
-use crate::storage::formats::commit_file::{self, COMMIT_FILE};
-use crate::storage::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
-use crate::storage::tests::{contents, copy, fixture};
-use crate::storage::verify::metadata::Metadata;
+use crate::directory::{self, DirectoryOptions, PARTITION_DIR};
+use crate::formats::commit_file::{self, COMMIT_FILE};
+use crate::formats::epoch_checkpoint::{self, EPOCH_CHECKPOINT_FILE};
+use crate::tests::{contents, copy, fixture};
+use crate::verify::metadata::Metadata;
 
 fn report(path: &Path) -> Report {
     verify::<Metadata>(path, &mut |_, _| ()).unwrap()

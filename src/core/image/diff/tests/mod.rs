@@ -222,7 +222,7 @@ fn random_image(rng: &mut SplitMix, from: &Image, steps: usize, arbitrary: bool)
 }
 
 proptest! {
-    #![proptest_config(crate::tests::seeded_config())]
+    #![proptest_config(kraftd_test_support::seeded_config())]
 
     #[test]
     fn difference_equals_that_of_two_maps(

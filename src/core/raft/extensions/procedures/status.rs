@@ -16,7 +16,7 @@ use crate::raft::messages::{
 use crate::types::{Now, Offset};
 
 impl Raft {
-    /// The status of this node, with the voters' endpoints on `listener`. The node and the shell
+    /// The status of this node, with the voters' endpoints on `listener`. The node and the runtime
     /// fill in the fields that consensus does not know.
     pub(in crate::raft) fn local_status(&self, listener: &str, now: Now) -> LocalStatus {
         let state = self.state();

@@ -259,7 +259,7 @@ fn empty_batch_has_offsets_and_a_fault() {
 }
 
 proptest! {
-    #![proptest_config(crate::tests::seeded_config())]
+    #![proptest_config(kraftd_test_support::seeded_config())]
 
     #[test]
     fn damaged_streams_do_not_panic(flips: Vec<(usize, u8)>, garbage: Vec<u8>) {

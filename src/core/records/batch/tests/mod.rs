@@ -41,7 +41,7 @@ fn patched(at: usize, patch: &[u8]) -> Result<Batch, BatchFault> {
 }
 
 proptest! {
-    #![proptest_config(crate::tests::seeded_config())]
+    #![proptest_config(kraftd_test_support::seeded_config())]
 
     #[test]
     fn batches_survive_encoding(

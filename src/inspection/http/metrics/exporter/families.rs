@@ -11,7 +11,7 @@ use memchr::memmem;
 
 use super::rules::Kind;
 use super::samples::Sample;
-use crate::observer::http::metrics::text::Text;
+use crate::inspection::http::metrics::text::Text;
 
 /// The maximum size of the agent's jar. It has about 3 MB in version 1.0, and 10 MB in later ones.
 const JAR_BYTES_MAX: u64 = 64 << 20;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_shell::config::yaml::Node;
+use kraftd_config::yaml::Node;
 
 /// The keys that kraftd reads: at the top, below `httpServer`, and in a rule.
 const READ: [&str; 18] = [

@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
+use kraftd_config::exporter::{self, Agent};
+use kraftd_config::{Finding, FindingKind, Severity, jvm};
 use kraftd_core::types::quote;
-use kraftd_shell::config::exporter::{self, Agent};
-use kraftd_shell::config::{Finding, FindingKind, Severity, jvm};
 
 use self::families::Naming;
 use self::rules::Rules;

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use kraftd_config::java_pattern::{self, Replacement};
+use kraftd_config::yaml::{self, Node};
+use kraftd_config::{ReadError, exporter, read_text};
 use kraftd_core::types::quote;
-use kraftd_shell::config::java_pattern::{self, Replacement};
-use kraftd_shell::config::yaml::{self, Node};
-use kraftd_shell::config::{ReadError, exporter, read_text};
 use regex::{Regex, RegexBuilder};
 
 use super::keys::{self, IgnoredKey};
-use crate::observer::http::metrics::mbean::ObjectName;
+use crate::inspection::http::metrics::mbean::ObjectName;
 
 /// The maximum number of rules, because each scrape tries each rule on each attribute. Public files
 /// have up to a few hundred.

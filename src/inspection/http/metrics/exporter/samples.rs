@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::rules::{Kind, Rule, Rules};
-use crate::observer::http::metrics::mbean::{Metric, ObjectName, Value};
+use crate::inspection::http::metrics::mbean::{Metric, ObjectName, Value};
 
 /// What a rule makes of one attribute.
 #[derive(Clone, Debug)]

@@ -8,8 +8,8 @@ pub(super) use self::term::{Rank, SEPARATOR, Term, Values, best_first};
 use super::request::Page;
 use super::table::Size;
 use super::{acls, changes, deleted, lists, nodes, partitions, topics, words};
-use crate::observer::history::filter::Filter;
-use crate::observer::http::query::Query;
+use crate::inspection::history::filter::Filter;
+use crate::inspection::http::query::Query;
 
 pub(super) fn term(query: &Query) -> Term {
     Term::new(query.get("q").unwrap_or_default())

@@ -11,7 +11,7 @@ use kraftd_core::types::Uuid;
 use kraftd_core::types::format::number;
 use kraftd_core::types::ids::base64url;
 
-use crate::observer::history::change::config_time;
+use crate::inspection::history::change::config_time;
 
 /// The character between two values. Text that is copied from a table has it between the cells.
 pub(crate) const SEPARATOR: char = '\t';

@@ -13,10 +13,10 @@ use super::identity::Identified;
 use super::search::{Progress, Search};
 use crate::client::peer::connection::Connection;
 use crate::client::peer::errors::PeerError;
-use crate::net::wall_clock;
 use crate::wire::log_ends::{self as wire, Edge, Fetched, Listed};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::shapes;
+use kraftd_security::transport::wall_clock;
 
 type Results = Vec<Result<LogEnd, NoLogEnd>>;
 

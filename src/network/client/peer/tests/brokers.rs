@@ -9,8 +9,8 @@ use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, QueryFail
 
 use super::*;
 use crate::client::brokers::{BrokerClient, Recipient};
-use crate::config::HostPort;
-use crate::tests::hex;
+use kraftd_config::HostPort;
+use kraftd_test_support::hex;
 
 pub(super) const BROKER: [(i16, i16, i16); 3] = [(1, 4, 17), (2, 1, 9), (18, 0, 5)];
 

@@ -6,7 +6,7 @@ use kraftd_core::types::{BrokerEpoch, Instant, SecurityProtocol};
 use super::brokers::{BROKER, partitions};
 use super::*;
 use crate::client::brokers::{Pool, SafeguardClient, Target};
-use crate::config::HostPort;
+use kraftd_config::HostPort;
 
 impl Server {
     fn host_port(&self) -> HostPort {

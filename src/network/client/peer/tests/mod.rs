@@ -26,6 +26,7 @@ mod idle;
 mod keeping;
 pub(crate) mod protocol;
 mod registering;
+mod tls_errors;
 mod versions;
 
 /// The time after which a test fails.

@@ -118,7 +118,7 @@ fn length_of_responses_is_limited() {
 }
 
 proptest! {
-    #![proptest_config(crate::tests::seeded_config())]
+    #![proptest_config(kraftd_test_support::seeded_config())]
 
     #[test]
     fn random_responses_do_not_cause_a_panic(

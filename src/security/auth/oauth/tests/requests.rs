@@ -11,7 +11,7 @@ use super::{HANDLER, HANDLER_SIGNED, Texts, fixture, texts};
 use crate::auth::oauth::claims::Jwt;
 use crate::auth::oauth::{HttpUrl, KeySet, Origin, Proxies, TokenSource, Trust, Validator};
 use crate::auth::tests::{entry, oauth};
-use crate::config::jvm::Options;
+use kraftd_config::jvm::Options;
 
 const URL: &str = "https://idp.invalid/token";
 

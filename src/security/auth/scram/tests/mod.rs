@@ -414,7 +414,7 @@ fn invalid_server_messages_rejected_like_java() {
 }
 
 proptest! {
-    #![proptest_config(crate::tests::seeded_config())]
+    #![proptest_config(kraftd_test_support::seeded_config())]
 
     #[test]
     fn no_message_panics(

@@ -17,10 +17,10 @@ use super::{Mock, answer};
 use crate::auth::ServerStep;
 use crate::auth::oauth::{HttpUrl, Proxies, TokenSource, Trust, Validator};
 use crate::auth::tests::{entry, oauth};
-use crate::config::{Scope, SecurityProtocol};
-use crate::net::oauth::http::{Call, Client};
-use crate::net::oauth::{follow_keys, follow_tokens, load_keys, load_token};
-use crate::net::{Tls, wall_clock};
+use crate::transport::oauth::http::{Call, Client};
+use crate::transport::oauth::{follow_keys, follow_tokens, load_keys, load_token};
+use crate::transport::{Tls, wall_clock};
+use kraftd_config::{Scope, SecurityProtocol};
 
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 /// Much longer than any of these tests takes.
@@ -273,7 +273,7 @@ async fn endless_oversized_or_late_response_rejected() {
         .to_string();
     assert!(error.ends_with("more than 20 redirects"), "{error}");
     let server =
-        Mock::start(|_| answer(200, "", &"x".repeat(crate::net::oauth::BYTES_MAX + 1))).await;
+        Mock::start(|_| answer(200, "", &"x".repeat(crate::transport::oauth::BYTES_MAX + 1))).await;
     let url = HttpUrl::parse(&server.url("/a")).unwrap();
     let error = client(TIMEOUT)
         .send(&url, call())
@@ -297,11 +297,11 @@ async fn endless_oversized_or_late_response_rejected() {
 
 #[tokio::test]
 async fn caller_selects_redirects_and_limit() {
-    let body = "x".repeat(crate::net::oauth::BYTES_MAX + 1);
+    let body = "x".repeat(crate::transport::oauth::BYTES_MAX + 1);
     let server = Mock::start(move |_| answer(302, "Location: /b\r\n", &body)).await;
     let url = HttpUrl::parse(&server.url("/a")).unwrap();
     let call = Call {
-        bytes_max: crate::net::oauth::BYTES_MAX + 1,
+        bytes_max: crate::transport::oauth::BYTES_MAX + 1,
         ..Call::default()
     };
     assert_eq!(client(TIMEOUT).send(&url, call).await.unwrap().status, 302);

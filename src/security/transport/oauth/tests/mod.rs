@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::net::{Stream, Tls};
+use crate::transport::{Stream, Tls};
 
 /// The server. Dropping it stops it.
 pub(super) struct Mock {

@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use super::{Mock, answer};
 use crate::auth::oauth::{Origin, TokenSource, Validator};
 use crate::auth::tests::{entry, oauth};
-use crate::config::Finding;
-use crate::net::oauth::{load_keys, tokens};
+use crate::transport::oauth::{load_keys, tokens};
+use kraftd_config::Finding;
 
 type Texts = BTreeMap<String, String>;
 

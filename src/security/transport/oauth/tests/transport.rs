@@ -7,10 +7,10 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{Mock, answer, receive};
 use crate::auth::oauth::{Endpoint, Origin, TokenSource, Validator};
 use crate::auth::tests::{entry, oauth};
-use crate::config::jvm::Options;
-use crate::config::{Scope, SecurityProtocol};
-use crate::net::oauth::{keys, tokens};
-use crate::net::{Stream, Tls};
+use crate::transport::oauth::{keys, tokens};
+use crate::transport::{Stream, Tls};
+use kraftd_config::jvm::Options;
+use kraftd_config::{Scope, SecurityProtocol};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fixtures");
 

@@ -3,7 +3,7 @@
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
-use crate::net::aside;
+use crate::transport::aside;
 
 #[tokio::test]
 async fn both_sides_of_a_handshake_run_aside() {

@@ -1,8 +1,8 @@
 //! Comparison with Java's results in `fixtures/tls/*.tsv` (Kafka 4.4.0 on JDK 17).
 
 use super::*;
-use crate::net::tls::rules::Rules;
 use crate::pki::{Name, Naming};
+use crate::transport::tls::rules::Rules;
 
 /// The lines of a table. The last column is Java's result.
 fn table<const COLUMNS: usize>(name: &str) -> Vec<[String; COLUMNS]> {

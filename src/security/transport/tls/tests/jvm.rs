@@ -1,8 +1,8 @@
 //! The trust store in the options of a JVM.
 
 use super::*;
-use crate::config::jvm::Options;
-use crate::net::tls::sources::read_jvm_trust;
+use crate::transport::tls::sources::read_jvm_trust;
+use kraftd_config::jvm::Options;
 
 /// The number of trusted certificates or the error, then the warnings.
 fn outcome(options: &str) -> String {
@@ -61,7 +61,7 @@ fn trust_store_of_the_jvm_is_read_or_the_option_is_named() {
 
 #[test]
 fn check_of_revocation_is_not_dropped_silently() {
-    let problem = |text| crate::net::tls::sources::check_revocation(&Options::of(text));
+    let problem = |text| crate::transport::tls::sources::check_revocation(&Options::of(text));
     assert!(
         problem("-Dcom.sun.net.ssl.checkRevocation=TRUE")
             .unwrap()

@@ -21,8 +21,8 @@ use kraftd_core::types::Principal;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::{SelfTest, Tls};
-use crate::config::{self, Finding, Purpose, Scope, SecurityProtocol};
-use crate::net::Stream;
+use crate::transport::Stream;
+use kraftd_config::{Finding, Purpose, Scope, SecurityProtocol};
 
 fn fixture(name: &str) -> String {
     format!("{}/../../fixtures/tls/{name}", env!("CARGO_MANIFEST_DIR"))
@@ -34,7 +34,7 @@ static NO_TLS: LazyLock<Scope> = LazyLock::new(|| {
                 listeners=CTL://localhost:9093\ncontroller.listener.names=CTL\n\
                 listener.security.protocol.map=CTL:PLAINTEXT\n";
     file.write_all(text.as_bytes()).unwrap();
-    let loaded = config::load_for(Purpose::Storage, file.path(), &[]).unwrap();
+    let loaded = kraftd_config::load_for(Purpose::Storage, file.path(), &[]).unwrap();
     loaded.config.scope("CTL")
 });
 

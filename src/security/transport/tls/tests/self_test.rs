@@ -1,7 +1,7 @@
 //! The test of a node's own certificate at a start.
 
 use super::*;
-use crate::config::Severity;
+use kraftd_config::Severity;
 
 const REQUIRED: (&str, &str) = ("ssl.client.auth", "required");
 

@@ -251,7 +251,7 @@ async fn client_checks_server_without_own_key_store() {
 async fn client_without_trust_store_rejects_unknown_cas() {
     // On a system without public CAs, such a client cannot be created.
     let Ok(client) = Tls::client(&options(&[])) else {
-        return crate::tests::skip_test("system CAs");
+        return kraftd_test_support::skip_test("system CAs");
     };
     let server = load(&pem("server.pem", "ca.pem", &[]));
     let (_, connected) = shake(&server, &client, "localhost").await;
@@ -274,7 +274,10 @@ async fn plaintext_client_closed_without_an_alert() {
     let (accepted, mut connected) = sockets().await;
     connected.write_all(&[0]).await.unwrap();
     let error = server.accept(accepted).await.unwrap_err();
-    assert!(matches!(error, crate::net::AcceptError::NotTls), "{error}");
+    assert!(
+        matches!(error, crate::transport::AcceptError::NotTls),
+        "{error}"
+    );
     let mut received = Vec::new();
     let _ = connected.read_to_end(&mut received).await;
     assert!(received.is_empty());

@@ -5,8 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::*;
-use crate::config::Severity;
-use crate::net::tls::words::Role;
+use crate::transport::tls::words::Role;
+use kraftd_config::Severity;
 
 const HOST: &str = "node1.kafka.test";
 

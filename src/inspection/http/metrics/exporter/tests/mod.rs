@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::observer::http::metrics::mbean::{ObjectName, Reading};
+use crate::inspection::http::metrics::mbean::{ObjectName, Reading};
 
 const GOOD_RULE: &str = "- {pattern: 'name=(\\w+)><>Value', name: good_$1, type: COUNTER}\n";
 

@@ -3,8 +3,8 @@
 use kraftd_core::types::SplitMix;
 
 use super::mutate::{mutate, pick};
-use crate::net::tls::tests::draft::*;
 use crate::pki::{SET, wrap};
+use crate::transport::tls::tests::draft::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {

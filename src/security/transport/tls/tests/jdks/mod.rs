@@ -21,11 +21,11 @@ use rustls::server::danger::ClientCertVerifier as _;
 
 use super::draft::{Der, HOST};
 use super::*;
-use crate::net::tls::principals::Principals;
-use crate::net::tls::rules::Rules;
-use crate::net::tls::trust::Trust;
-use crate::net::tls::verify::{Clients, Servers};
 use crate::pki::{Certificate, Naming};
+use crate::transport::tls::principals::Principals;
+use crate::transport::tls::rules::Rules;
+use crate::transport::tls::trust::Trust;
+use crate::transport::tls::verify::{Clients, Servers};
 use generate::{Case, Kind, generate};
 
 const ADDRESS: &str = "10.1.2.3";

@@ -2,8 +2,8 @@
 
 use kraftd_core::types::SplitMix;
 
-use crate::net::tls::tests::draft::Der;
 use crate::pki::{BITS, OCTETS, Value, wrap};
+use crate::transport::tls::tests::draft::Der;
 
 const TAGS: [u8; 30] = [
     0, 1, 2, 3, 4, 5, 6, 12, 18, 19, 20, 22, 23, 24, 26, 27, 28, 30, 0x24, 0x2c, 0x30, 0x31, 0x80,

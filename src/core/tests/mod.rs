@@ -1,5 +1,0 @@
-//! What the tests of several modules share.
-
-mod seeded;
-
-pub(crate) use seeded::seeded_config;
