@@ -6,7 +6,7 @@ SHELL := bash
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
 # The release whose schemas, levels and keys kraftd implements.
 REFERENCE := 4.4.0
-# The release of the brokers, tools and Java controllers in the scenes and the runbooks.
+# The release of the brokers, tools and Java controllers in the system tests and the runbooks.
 export KAFKA ?= $(REFERENCE)
 # Some shells export the user's group under this name. Only the command line may set it.
 GROUP :=
@@ -55,9 +55,9 @@ demo: needs/$(BUILDING)+java+maven ## kraftd with real Kafka brokers: a failover
 # In a plan of stages, each quoted lane runs beside the others until the word `then`. The unit
 # tests compute, while the others mostly wait for processes.
 .PHONY: test
-test: needs/$(WITH_KAFKA)+python+openssl $(TASKS) ## the tests without Java, and the main scenes with real Kafka 4.4 (T=filter)
+test: needs/$(WITH_KAFKA)+python+openssl $(TASKS) ## the tests without Java, and the main system tests with real Kafka 4.4 (T=filter)
 	@$(TASKS) stages $@ 'test-build' 'test-jars' \
-	  then 'unit; $(if $(T),,sim-seeds)' 'protocol; scenes GROUP=test'
+	  then 'unit; $(if $(T),,sim-seeds)' 'protocol; system-tests GROUP=test'
 
 .PHONY: quick
 quick: needs/$(BUILDING)+patch $(TASKS) ## only the tests without Java and network (T=filter)
@@ -75,17 +75,17 @@ unit: needs/$(BUILDING) $(TASKS) ## only the unit tests (T=raft:: or CRATE=stora
 # These suites have programs of their own. All others are in the program `compat`.
 SCRIPTED_SUITES := kafka-suite kerberos runbooks prometheus deployments
 
-.PHONY: scenes
+.PHONY: system-tests
 ifneq ($(filter $(SCRIPTED_SUITES),$(S)),)
 ifneq ($(LIST),)
 $(error LIST cannot list S=$(S): that suite has a program of its own)
 endif
-scenes: $(addprefix scenes-,$(S))
+system-tests: $(addprefix system-tests-,$(S))
 else
-scenes: export PATH := $(PATH):$(CURDIR)/target/kubernetes/bin
-scenes: needs/$(WITH_KAFKA)+openssl$(if $(STRIMZI),+kubernetes) $(TASKS) ## scenes with real Kafka (S=suite T=filter KAFKA=3.9.2; LIST=1 only lists them)
+system-tests: export PATH := $(PATH):$(CURDIR)/target/kubernetes/bin
+system-tests: needs/$(WITH_KAFKA)+openssl$(if $(STRIMZI),+kubernetes) $(TASKS) ## system tests with real Kafka (S=suite T=filter KAFKA=3.9.2; LIST=1 only lists them)
 	@compat/jars.sh $(REFERENCE) $(KAFKA)
-	@$(TASKS) scenes
+	@$(TASKS) system-tests
 endif
 
 FAST_SIM := $(OPTIMISING) test --test sim --
@@ -119,13 +119,13 @@ fix: needs/$(BUILDING)+linters ## apply clippy's suggestions and rustfmt
 golden: needs/$(BUILDING) ## rewrite the expected traces, tables and outputs; review them with `git diff`
 	GOLDEN=1 cargo test --lib --test protocol -- ::manual:: scenario traffic::versions golden::
 
-# No compiler runs beside the scenes. The models only compute, so they get the processor time that
-# the scenes leave while they wait.
+# No compiler runs beside the system tests. The models only compute, so they get the processor time that
+# the system tests leave while they wait.
 .PHONY: ci
-ci: needs/$(WITH_KAFKA)+python+openssl+linters+glibc+namespaces+packages $(TASKS) ## the rest of CI: linters, models, and a scene for each promise of the README (T=filter)
+ci: needs/$(WITH_KAFKA)+python+openssl+linters+glibc+namespaces+packages $(TASKS) ## the rest of CI: linters, models, and a system test for each promise of the README (T=filter)
 	@$(TASKS) stages $@ '$(if $(T),,lint; all-features; patch-applies); ci-build' 'ci-jars' \
-	  then 'scenes GROUP=ci; scenes GROUP=promises' 'tools; model-twins-short; $(if $(T),,$(CI_MODELS))' \
-	  then '$(if $(T),,scenes S=kafka-suite GROUP=ci)' '$(if $(T),,scenes S=prometheus; demo STAY=no)'
+	  then 'system-tests GROUP=ci; system-tests GROUP=promises' 'tools; model-comparison-short; $(if $(T),,$(CI_MODELS))' \
+	  then '$(if $(T),,system-tests S=kafka-suite GROUP=ci)' '$(if $(T),,system-tests S=prometheus; demo STAY=no)'
 
 CI_MODELS := sim-short; sim-seeds SEEDS=100 FROM=$(FRESH_SEED) NICE=19
 LINTS := lint-format lint-clippy lint-slow-tests
@@ -133,14 +133,14 @@ LINTS := lint-format lint-clippy lint-slow-tests
 .PHONY: bench
 bench: needs/$(BUILDING)$(if $(filter steps,$(WHAT)),,+java+maven) $(TASKS) ## benchmarks beside the Java controller (WHAT=name; see docs/testing.md)
 ifeq ($(WHAT),crash)
-	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") SCENES="$(FILTER)" $(BENCHMARKS) advice::crashes::bench
+	$(if $(KRAFTD),COMPAT_KRAFTD="$(KRAFTD)") SCENARIOS="$(FILTER)" $(BENCHMARKS) advice::crashes::bench
 else ifeq ($(WHAT),outages)
 	@$(MAKE) --no-print-directory needs/glibc
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
-	COMPAT_KRAFTD="$(or $(KRAFTD),target/release/kraftd)" SCENES="$(FILTER)" $(BENCHMARKS) outages::bench::
+	COMPAT_KRAFTD="$(or $(KRAFTD),target/release/kraftd)" SCENARIOS="$(FILTER)" $(BENCHMARKS) outages::bench::
 else ifeq ($(WHAT),sick)
 	@$(MAKE) --no-print-directory needs/glibc
-	SCENES="$(FILTER)" $(BENCHMARKS) chaos::bench::
+	SCENARIOS="$(FILTER)" $(BENCHMARKS) chaos::bench::
 else ifeq ($(WHAT),elections)
 	$(if $(KRAFTD),,cargo build --release --bin kraftd)
 	COMPAT_KRAFTD="$(or $(KRAFTD),target/release/kraftd)" $(BENCHMARKS) log_ends::bench::$(T)
@@ -166,51 +166,51 @@ help-all: ## also the long suites, and the targets for maintainers
 
 # ALL has a short form of each suite, and SOAK the variants. The seed 3 of the random comparison
 # has other levels and configs than that of CI.
-ALL := test ci upgrade rustdoc macos sim-fixed 'model-twins STEPS=4' power \
-  'scenes S=differential T=::random_requests COUNT=2000 SEED=3' \
-  'scenes S=differential T=kafka_3 COUNT=2000 SEED=$(FRESH_SEED) KAFKA=3.9.2' \
-  'scenes GROUP=long' \
-  'scenes S=chaos GROUP=suite TIME=120 JAVA_VOTER=1' \
-  'scenes S=agreement GROUP=ci,suite SEEDS=5 COUNT=800' \
-  'scenes S=java_comparison T=differences' \
-  'scenes S=config_errors T=aged/led/at-once' \
-  'scenes S=advice T=each_kind_of' \
-  'scenes S=outages GROUP=suite' \
-  'scenes S=monitoring T=kraftd/outage' \
-  'scenes S=procedure_errors T=switch/' \
-  'scenes S=procedure_errors T=four_stages KAFKA=3.9.2' \
-  'scenes S=runbooks' \
-  'scenes S=platforms GROUP=ci STRIMZI=full COMPAT_THREADS=1' \
-  'scenes S=kerberos' \
-  'scenes S=power_cuts T=series CUTS=2' \
-  page package 'scenes S=deployments' 'scenes S=arm64'
+ALL := test ci upgrade rustdoc macos sim-fixed 'model-comparison STEPS=4' power \
+  'system-tests S=differential T=::random_requests COUNT=2000 SEED=3' \
+  'system-tests S=differential T=kafka_3 COUNT=2000 SEED=$(FRESH_SEED) KAFKA=3.9.2' \
+  'system-tests GROUP=long' \
+  'system-tests S=chaos GROUP=suite TIME=120 JAVA_VOTER=1' \
+  'system-tests S=broker_metadata GROUP=ci,suite SEEDS=5 COUNT=800' \
+  'system-tests S=java_comparison T=differences' \
+  'system-tests S=config_errors T=aged/led/at-once' \
+  'system-tests S=advice T=each_kind_of' \
+  'system-tests S=outages GROUP=suite' \
+  'system-tests S=monitoring T=kraftd/outage' \
+  'system-tests S=procedure_errors T=switch/' \
+  'system-tests S=procedure_errors T=four_stages KAFKA=3.9.2' \
+  'system-tests S=runbooks' \
+  'system-tests S=platforms GROUP=ci STRIMZI=full COMPAT_THREADS=1' \
+  'system-tests S=kerberos' \
+  'system-tests S=power_cuts T=series CUTS=2' \
+  page package 'system-tests S=deployments' 'system-tests S=arm64'
 
-SOAK := 'scenes S=kafka-suite' sim-long model-twins planted growth \
-  'scenes S=differential T=::random_requests COUNT=5000 SEED=$(FRESH_SEED)' \
+SOAK := 'system-tests S=kafka-suite' sim-long model-comparison planted growth \
+  'system-tests S=differential T=::random_requests COUNT=5000 SEED=$(FRESH_SEED)' \
   diff-jdks \
-  'scenes GROUP=test,ci,long COMPAT=full' \
-  'scenes S=chaos GROUP=suite TIME=1800' \
-  'scenes S=chaos GROUP=suite TIME=1800 JAVA_VOTER=1' \
+  'system-tests GROUP=test,ci,long COMPAT=full' \
+  'system-tests S=chaos GROUP=suite TIME=1800' \
+  'system-tests S=chaos GROUP=suite TIME=1800 JAVA_VOTER=1' \
   'bench WHAT=sick' \
-  'scenes S=commands T=observer:: KRAFTD_OBSERVER_SECONDS=600 COMPAT_THREADS=1' \
-  'scenes S=quorum T=adoption:: COMPAT=full ADOPTION_SECONDS=1800' \
-  'scenes S=config_errors,java_comparison,advice,procedure_errors,power_cuts GROUP=suite' \
-  'scenes S=agreement GROUP=ci,suite SEEDS=20' \
-  'scenes S=advice T=advice::remedies COMPAT_CONTROLLER=java' \
-  'scenes S=outages,monitoring GROUP=suite COMPAT=full' \
-  'scenes GROUP=promises KAFKA=3.9.2' \
-  'scenes S=brokers,files,quorum,secure GROUP=test KAFKA=4.2.2' \
-  'scenes S=brokers,files,quorum,secure GROUP=test KAFKA=4.3.2' \
-  'scenes S=false_alarms GROUP=long KAFKA=3.9.2' \
-  'scenes S=prometheus KAFKA=3.9.2' \
+  'system-tests S=commands T=observer:: KRAFTD_OBSERVER_SECONDS=600 COMPAT_THREADS=1' \
+  'system-tests S=quorum T=adoption:: COMPAT=full ADOPTION_SECONDS=1800' \
+  'system-tests S=config_errors,java_comparison,advice,procedure_errors,power_cuts GROUP=suite' \
+  'system-tests S=broker_metadata GROUP=ci,suite SEEDS=20' \
+  'system-tests S=advice T=advice::remedies COMPAT_CONTROLLER=java' \
+  'system-tests S=outages,monitoring GROUP=suite COMPAT=full' \
+  'system-tests GROUP=promises KAFKA=3.9.2' \
+  'system-tests S=brokers,files,quorum,secure GROUP=test KAFKA=4.2.2' \
+  'system-tests S=brokers,files,quorum,secure GROUP=test KAFKA=4.3.2' \
+  'system-tests S=false_alarms GROUP=long KAFKA=3.9.2' \
+  'system-tests S=prometheus KAFKA=3.9.2' \
   'upgrade KAFKA=3.9.2' \
-  'scenes S=advice GROUP=suite KILLS=3 KAFKA=3.9.2' \
-  'scenes S=runbooks KAFKA=3.9.2' \
-  'scenes S=quorum T=adoption:: COMPAT=full KAFKA=3.9.2' \
-  'scenes S=agreement GROUP=ci,suite SEEDS=20 KAFKA=3.9.2' \
-  'scenes S=config_errors,monitoring,procedure_errors GROUP=suite KAFKA=3.9.2' \
-  'scenes S=outages GROUP=suite COMPAT=full KAFKA=3.9.2' \
-  'scenes S=power_cuts GROUP=suite CUTS=3 KAFKA=3.9.2'
+  'system-tests S=advice GROUP=suite KILLS=3 KAFKA=3.9.2' \
+  'system-tests S=runbooks KAFKA=3.9.2' \
+  'system-tests S=quorum T=adoption:: COMPAT=full KAFKA=3.9.2' \
+  'system-tests S=broker_metadata GROUP=ci,suite SEEDS=20 KAFKA=3.9.2' \
+  'system-tests S=config_errors,monitoring,procedure_errors GROUP=suite KAFKA=3.9.2' \
+  'system-tests S=outages GROUP=suite COMPAT=full KAFKA=3.9.2' \
+  'system-tests S=power_cuts GROUP=suite CUTS=3 KAFKA=3.9.2'
 
 .PHONY: test-all
 test-all: needs/$(BUILDING) $(TASKS) ## CI, then a short form of each other suite; continues where it stopped (FRESH=1 starts anew)
@@ -247,9 +247,9 @@ sim-long: needs/$(BUILDING) ## the simulation: 50,000 seeds, and 200 of each scr
 planted: needs/$(BUILDING)+patch $(TASKS) ## the tests must find each bug in protocol-tests/sim/planted.patch (BUGS="n m")
 	@PLANTING="$(call at_level,1)" $(TASKS) planted $(BUGS)
 
-.PHONY: model-twins
-model-twins: needs/$(BUILDING) $(TASKS) ## all sequences of up to STEPS=5 failures of model brokers, under kraftd's rules and the Java controller's (T=filter)
-	TWIN_STEPS=$(or $(STEPS),5) $(TASKS) filtered $(OPTIMISING) test --test model-twins -- --nocapture $(FILTER)
+.PHONY: model-comparison
+model-comparison: needs/$(BUILDING) $(TASKS) ## all sequences of up to STEPS=5 failures of model brokers, under kraftd's rules and the Java controller's (T=filter)
+	COMPARISON_STEPS=$(or $(STEPS),5) $(TASKS) filtered $(OPTIMISING) test --test model-comparison -- --nocapture $(FILTER)
 
 .PHONY: power
 power: needs/$(BUILDING) ## storage with a power cut at every call of 30 random workloads, and of each recovery; then with each fsync left out
@@ -263,7 +263,7 @@ growth: needs/$(BUILDING)+valgrind ## the cost of each request, job, command and
 
 .PHONY: upgrade
 upgrade: target/previous/$(PREVIOUS_RELEASE) ## a rolling upgrade from the previous release, and the rollback (KAFKA=3.9.2)
-	PREVIOUS=$(CURDIR)/$< $(MAKE) --no-print-directory scenes S=agreement T=rolling::
+	PREVIOUS=$(CURDIR)/$< $(MAKE) --no-print-directory system-tests S=broker_metadata T=rolling::
 
 .PHONY: page
 page: export CHROMIUM ?= $(shell command -v chromium)
@@ -344,7 +344,7 @@ TOOLS := --example release-diff --example tasks
 test-build:
 	cargo test --no-run --lib --test protocol --test sim --test compat
 ci-build:
-	cargo test --no-run --test sim --test model-twins --test compat $(TOOLS)
+	cargo test --no-run --test sim --test model-comparison --test compat $(TOOLS)
 	cargo build --example generate --example crowd
 
 .PHONY: test-jars ci-jars
@@ -362,9 +362,9 @@ ci-jars:
 sim-seeds: needs/$(BUILDING)
 	nice -n $(or $(NICE),0) cargo test --test sim -- --seeds $(or $(SEEDS),12) --from $(or $(FROM),1)
 
-.PHONY: model-twins-short
-model-twins-short: needs/$(BUILDING) $(TASKS)
-	nice -n 19 $(TASKS) filtered cargo test --test model-twins -- $(FILTER)
+.PHONY: model-comparison-short
+model-comparison-short: needs/$(BUILDING) $(TASKS)
+	nice -n 19 $(TASKS) filtered cargo test --test model-comparison -- $(FILTER)
 
 # The unit tests of the programs that the Makefile calls.
 .PHONY: tools
@@ -385,25 +385,25 @@ all-features: needs/$(BUILDING)+linters+packages
 patch-applies:
 	patch --dry-run --quiet --force -p1 -i protocol-tests/sim/planted.patch
 
-# The suites of `make scenes` that have programs of their own.
+# The suites of `make system-tests` that have programs of their own.
 
 # CI runs a selection with the debug binary. All tests together need the optimised one.
-.PHONY: $(addprefix scenes-,$(SCRIPTED_SUITES))
-scenes-kafka-suite: needs/$(WITH_KAFKA)+python $(if $(filter ci,$(GROUP)),debug,optimised)
+.PHONY: $(addprefix system-tests-,$(SCRIPTED_SUITES))
+system-tests-kafka-suite: needs/$(WITH_KAFKA)+python $(if $(filter ci,$(GROUP)),debug,optimised)
 	@compat/suite.sh $(if $(filter ci,$(GROUP)),target/debug/kraftd quick.txt,target/optimised/kraftd handed.txt)
 
-scenes-kerberos: needs/$(WITH_KAFKA) $(TASKS)
+system-tests-kerberos: needs/$(WITH_KAFKA) $(TASKS)
 	compat/kerberos/run.sh $(TASKS) filtered cargo test --features gssapi --test kerberos -- $(FILTER)
 
-scenes-runbooks: needs/$(WITH_KAFKA)+python+openssl debug
+system-tests-runbooks: needs/$(WITH_KAFKA)+python+openssl debug
 	compat/jars.sh $(REFERENCE) $(KAFKA)
 	python3 -B compat/operations/runbooks.py $(FILTER)
 
-scenes-prometheus: needs/$(WITH_KAFKA)+python+packages debug
+system-tests-prometheus: needs/$(WITH_KAFKA)+python+packages debug
 	compat/jars.sh $(REFERENCE) $(KAFKA)
 	python3 -B compat/operations/monitoring.py target/debug/kraftd $(FILTER)
 
-scenes-deployments: needs/java+maven+python+pyyaml
+system-tests-deployments: needs/java+maven+python+pyyaml
 	compat/jars.sh $(REFERENCE)
 	python3 -B compat/operations/deployments.py $(FILTER)
 

@@ -1,12 +1,13 @@
-//! kraftd with real Kafka processes. Each module is a suite of `make scenes`, and each scene starts
-//! what it needs and stops it.
+//! kraftd with real Kafka processes. Each module is a suite of `make system-tests`, and each system
+//! test starts what it needs and stops it.
 //!
-//! Plain `cargo test --test compat` would run all scenes and benchmarks at once. `make scenes`
-//! selects them, and gives each suite its settings. docs/testing.md explains the variables.
+//! Plain `cargo test --test compat` would run all system tests and benchmarks at once. `make
+//! system-tests` selects them, and gives each suite its settings. docs/testing.md explains the
+//! variables.
 
 mod advice;
-mod agreement;
 mod arm64;
+mod broker_metadata;
 mod brokers;
 mod chaos;
 mod commands;

@@ -137,8 +137,8 @@ if [ "$what" = all ] || [ "$what" = diverged ]; then
 fi
 
 if [ "$what" = all ] || [ "$what" = mistakes ]; then
-  MISTAKES=record make scenes S=config_errors GROUP=suite KAFKA=4.4.0
-  MISTAKES=record make scenes S=config_errors GROUP=suite KAFKA=3.9.2
+  MISTAKES=record make system-tests S=config_errors GROUP=suite KAFKA=4.4.0
+  MISTAKES=record make system-tests S=config_errors GROUP=suite KAFKA=3.9.2
 fi
 
 if [ "$what" = all ] || [ "$what" = tls ]; then
@@ -163,7 +163,7 @@ made_by() {
     */tls/*) echo "SslFactory of kafka-clients, called by tls.TlsRecorder" ;;
     */secure/*) echo "kafka.Kafka as the controller, asked by compat/secure/cases" ;;
     */log-ends.tsv) echo "kafka.Kafka as brokers, asked by compat/brokers/log_ends" ;;
-    */diverged/*) echo "kafka.Kafka as a broker, asked by compat/agreement/descriptions.rs" ;;
+    */diverged/*) echo "kafka.Kafka as a broker, asked by compat/broker_metadata/descriptions.rs" ;;
     */quorum-mistakes.tsv) echo "kafka.Kafka as controllers and brokers, watched by compat/config_errors" ;;
     */levels/*) echo "controllers formatted at each metadata.version, asked by kraftd.compat.LevelRecorder" ;;
     */batches/*) echo "org.apache.kafka.common.record.internal.MemoryRecords, by kraftd.compat.BatchRecorder" ;;

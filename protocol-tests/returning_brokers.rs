@@ -76,7 +76,7 @@ impl Cluster {
             self.image.replay(&written.record, Offset(1)).unwrap();
         }
 
-        let queries = self.soft.safeguards.take_comparison_queries();
+        let queries = self.soft.protections.take_comparison_queries();
         let queried = queries.iter().map(|query| query.partitions.len()).sum();
         self.queried_at_once_max = self.queried_at_once_max.max(queried);
         self.unanswered.extend(queries);
@@ -114,7 +114,7 @@ impl Cluster {
 
             let ends = Ok(vec![Ok(LogEnd::default()); query.partitions.len()]);
             self.run(|view, soft| {
-                soft.safeguards.on_answer(view, &LogAnswer { query, ends });
+                soft.protections.on_answer(view, &LogAnswer { query, ends });
                 Vec::new()
             });
         }

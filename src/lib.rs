@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`cli`] | the commands: their arguments, their steps and their output |
 //! | [`runtime`] | the processes of a controller and an observer: start, stop, signals, stderr |
-//! | [`inspection`] | reads and shows a cluster: history, HTTP, metrics, the page, and its clients |
+//! | [`inspection`] | reads and shows a cluster: history, HTTP, metrics, and the page |
 //! | [`kraftd_diagnosis`] | turns facts into findings and fixes, without IO |
 //! | [`kraftd_network`] | Kafka's protocol: listeners, and connections to other nodes |
 //! | [`kraftd_security`] | certificates, TLS and SASL |

@@ -1,4 +1,4 @@
-//! Crashes of brokers under load: what producers wait (`make bench WHAT=crash`), and the scenes
+//! Crashes of brokers under load: what producers wait (`make bench WHAT=crash`), and the scenarios
 //! that must cause no fencing. All timeouts are Kafka's defaults.
 
 use std::collections::BTreeSet;
@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::cluster::{DEFAULT_SESSION, builder};
 use crate::harness::gate::Gate;
 use crate::harness::{
-    CONTROLLER, Cluster, Kind, OLDEST, Release, Row, Scenes, Timeout, call, connect, hold, phrase,
-    release, run, until,
+    CONTROLLER, Cluster, Kind, OLDEST, Release, Row, Scenarios, Timeout, call, connect, hold,
+    phrase, release, run, until,
 };
 
 const BROKERS: [i32; 3] = [2, 3, 4];
@@ -126,14 +126,14 @@ fn bench_waits_of_a_producer() {
     let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
     let kills = variable("KILLS").map_or(20, |it| it.parse().expect("a number"));
     let suite = ["kraftd", "floor", "java", "secure", "3.9"].map(|name| (name.to_owned(), name));
-    let report = Scenes::select(suite, |_| true).play_in_turn(|scene| {
-        let kind = match scene {
+    let report = Scenarios::select(suite, |_| true).play_in_turn(|scenario| {
+        let kind = match scenario {
             "java" => Kind::Java("4.4.0"),
             _ => Kind::Kraftd,
         };
-        let release = if scene == "3.9" { OLDEST } else { release() };
+        let release = if scenario == "3.9" { OLDEST } else { release() };
         let mut cluster = prepare(kind, release);
-        match scene {
+        match scenario {
             "floor" => cluster.add_to_controllers("kraftd.broker.crash.detection=false"),
             "secure" => secure(&mut cluster),
             _ => {}
@@ -152,7 +152,7 @@ fn bench_waits_of_a_producer() {
                 !lines.iter().any(|it| it.contains("Failed authentication")),
                 "{lines:?}"
             );
-            fencings.extend(kill(&mut cluster, id, scene == "floor"));
+            fencings.extend(kill(&mut cluster, id, scenario == "floor"));
             cluster.until_rows("others lead", "load", |it| !it.isr.contains(&id));
             hold(Duration::from_millis(100));
             waits.push(longest_ms(&mut cluster));
@@ -219,7 +219,7 @@ fn only_a_firewall_for_one_broker_looks_like_a_crash() {
     }
     cluster.launch(&[]);
     start_load(&mut cluster);
-    let end = |cluster: &mut Cluster, scene: &str, fencings: usize| {
+    let end = |cluster: &mut Cluster, scenario: &str, fencings: usize| {
         // Each broker sends a heartbeat meanwhile, and the controller's doubt after a stall ends.
         hold(Duration::from_millis(4_500));
         let wait_ms = longest_ms(cluster);
@@ -227,9 +227,9 @@ fn only_a_firewall_for_one_broker_looks_like_a_crash() {
         assert_eq!(
             cluster[CONTROLLER].lines_with(CRASHED).len(),
             fencings,
-            "{scene}"
+            "{scenario}"
         );
-        println!("{scene}: {fencings} fencings for a crash; the producer waited {wait_ms} ms");
+        println!("{scenario}: {fencings} fencings for a crash; the producer waited {wait_ms} ms");
     };
     pause(&cluster[3], 8);
     end(&mut cluster, "a broker is paused for 8 s", 0);
@@ -239,14 +239,14 @@ fn only_a_firewall_for_one_broker_looks_like_a_crash() {
     end(&mut cluster, "a new controller takes over", 0);
     gates.iter().chain([&front]).for_each(|it| it.reset(None));
     end(&mut cluster, "all connections are reset", 0);
-    for (scene, ms) in [
+    for (scenario, ms) in [
         ("a proxy restarts", 100),
         ("a firewall rejects all for 3 s", 3_000),
     ] {
         gates.iter_mut().chain([&mut front]).for_each(Gate::close);
         hold(Duration::from_millis(ms));
         gates.iter_mut().chain([&mut front]).for_each(Gate::open);
-        end(&mut cluster, scene, 0);
+        end(&mut cluster, scenario, 0);
     }
     cluster.restart(4);
     end(&mut cluster, "a broker stops and starts", 0);

@@ -38,7 +38,7 @@ fn stops_end_as_forecast_and_plans_execute() {
     }
     let mut rng = SplitMix::new(7);
     for format in formats {
-        let mut scene = Scene {
+        let mut scenario = Scenario {
             cluster: builder(Kind::under_test(), brokers).launch(format),
             brokers: brokers.to_vec(),
             topics: Vec::new(),
@@ -46,15 +46,19 @@ fn stops_end_as_forecast_and_plans_execute() {
         for round in 0..rounds {
             // The first topics allow a yes.
             if let Some(topic) = TOPICS.get(round / 2).filter(|_| round % 2 == 0) {
-                scene.create(*topic, &mut rng);
+                scenario.create(*topic, &mut rng);
             }
-            rng.shuffle(&mut scene.brokers);
-            scene.round(round);
+            rng.shuffle(&mut scenario.brokers);
+            scenario.round(round);
         }
         if is_full() {
-            scene.drain_and_roll_back();
+            scenario.drain_and_roll_back();
         } else if matches!(Kind::under_test(), Kind::Kraftd) {
-            guard::hold_and_release(&mut scene.cluster, scene.brokers[1], scene.brokers[0]);
+            guard::hold_and_release(
+                &mut scenario.cluster,
+                scenario.brokers[1],
+                scenario.brokers[0],
+            );
         }
     }
 }
@@ -79,7 +83,7 @@ fn wait_outlasts_a_quick_restart_of_the_bootstrap_broker() {
     assert_eq!(waiting.until_ends().code(), Some(0));
 }
 
-struct Scene {
+struct Scenario {
     cluster: Cluster,
     brokers: Vec<i32>,
     topics: Vec<(&'static str, usize)>,
@@ -93,7 +97,7 @@ fn is_writable((row, minimum): &(Row, usize)) -> bool {
     row.leader.is_some() && row.isr.len() >= row.replicas.len().min(*minimum)
 }
 
-impl Scene {
+impl Scenario {
     fn create(&mut self, (name, size, minimum): (&'static str, usize, usize), rng: &mut SplitMix) {
         let lists = (0..PARTITIONS).map(|_| {
             rng.shuffle(&mut self.brokers);

@@ -15,28 +15,28 @@ enum Via {
 
 const DEFAULTS: &str = "--alter --entity-type brokers --entity-default";
 
-struct Scene(Cluster);
+struct Scenario(Cluster);
 
 #[runs::with_suite]
 fn settings_work_with_the_tools_of_the_release() {
-    let mut scene = Scene(builder(Kind::Java(release()), &[2]).launch(&[]));
-    scene.0.create("orders", "2", &[]);
-    scene.values_without_effect();
-    scene.change(Via::Broker, "--add-config kraftd.max.partitions=9");
-    scene.0.restart_as(CONTROLLER, Kind::Kraftd);
-    let refused = scene.configs(
+    let mut scenario = Scenario(builder(Kind::Java(release()), &[2]).launch(&[]));
+    scenario.0.create("orders", "2", &[]);
+    scenario.values_without_effect();
+    scenario.change(Via::Broker, "--add-config kraftd.max.partitions=9");
+    scenario.0.restart_as(CONTROLLER, Kind::Kraftd);
+    let refused = scenario.configs(
         Via::Controller,
         &format!("{DEFAULTS} --add-config log.retention.ms=60d"),
     );
     assert!(refused.is_err_and(|it| it.contains("Not a number of type LONG")));
     if release() == OLDEST {
-        scene.follow("configs-tool-blocked");
-        scene.former_keys();
+        scenario.follow("configs-tool-blocked");
+        scenario.former_keys();
     }
-    scene.own_keys();
+    scenario.own_keys();
 }
 
-impl Scene {
+impl Scenario {
     fn configs(&mut self, via: Via, words: &str) -> Result<String, String> {
         self.0.until_current(&[2]);
         let line = match via {
@@ -131,7 +131,7 @@ impl Scene {
         self.0.create("old", "2", &settings);
         self.0
             .job("alter", &["TOPIC", "old", "retention.ms=7200000"]);
-        self.undo(|scene| drop(scene.0.job("delete", &["old"])));
+        self.undo(|scenario| drop(scenario.0.job("delete", &["old"])));
         self.0.job("send", &["old", "a"]);
         // The tool writes back what the controller has described.
         let defaults = format!("--add-config log.{}", settings[..3].join(",log."));
@@ -153,9 +153,9 @@ impl Scene {
         for check in ["broker-demoted", "guard-off", "disks-trusted"] {
             self.follow(check);
         }
-        self.undo(|scene| {
-            scene.change(Via::Controller, "--delete-config kraftd.protected.topics");
-            scene.change(Via::Controller, "--add-config kraftd.demoted.brokers=2");
+        self.undo(|scenario| {
+            scenario.change(Via::Controller, "--delete-config kraftd.protected.topics");
+            scenario.change(Via::Controller, "--add-config kraftd.demoted.brokers=2");
         });
         let address = self.0.bootstrap();
         let deletion = self.0.driver.try_job(&["delete", &address, "orders"]);

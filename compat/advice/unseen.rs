@@ -16,18 +16,18 @@ const REPLICAS: &str = "100,101,103;101,103,104;102,104,100;103,100,102;104,101,
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Scene {
+enum Scenario {
     LoadBalancerAccepts,
     NameDoesNotResolve,
     ActiveControllerEndsToo,
     TwoOfFiveCrash,
 }
 
-const SCENES: [(Scene, &[i32]); 4] = [
-    (Scene::LoadBalancerAccepts, &[100]),
-    (Scene::NameDoesNotResolve, &[101]),
-    (Scene::ActiveControllerEndsToo, &[102]),
-    (Scene::TwoOfFiveCrash, &[101, 102]),
+const SCENARIOS: [(Scenario, &[i32]); 4] = [
+    (Scenario::LoadBalancerAccepts, &[100]),
+    (Scenario::NameDoesNotResolve, &[101]),
+    (Scenario::ActiveControllerEndsToo, &[102]),
+    (Scenario::TwoOfFiveCrash, &[101, 102]),
 ];
 
 #[runs::with_suite]
@@ -48,7 +48,7 @@ fn each_crash_is_fenced_before_its_session_ends() {
     cluster.create("load", REPLICAS, &["min.insync.replicas=2"]);
     let (mut driver, address) = (Driver::start(), cluster.address(104));
     driver.job(&["numbered", &address, "load", "5", "20"]);
-    for (scene, victims) in SCENES {
+    for (scenario, victims) in SCENARIOS {
         for id in BROKERS {
             if !cluster.runs(id) {
                 cluster.spawn(id);
@@ -62,8 +62,9 @@ fn each_crash_is_fenced_before_its_session_ends() {
         hold(Duration::from_secs(5));
         driver.job(&["numbered-longest"]);
         let leader = cluster.leader();
-        let ended = Vec::from_iter((scene == Scene::ActiveControllerEndsToo).then_some(leader));
-        if scene == Scene::NameDoesNotResolve {
+        let ended =
+            Vec::from_iter((scenario == Scenario::ActiveControllerEndsToo).then_some(leader));
+        if scenario == Scenario::NameDoesNotResolve {
             cluster.machine(leader).forget_names();
         }
         cluster.kill_all(&ended);
@@ -75,10 +76,14 @@ fn each_crash_is_fenced_before_its_session_ends() {
             victims.iter().all(|id| !it.isr.contains(id))
         });
         println!(
-            "{scene:?}: the producer waited {} ms",
+            "{scenario:?}: the producer waited {} ms",
             driver.job(&["numbered-longest"])[0]
         );
-        assert_eq!(fencings(&mut cluster) - before, victims.len(), "{scene:?}");
+        assert_eq!(
+            fencings(&mut cluster) - before,
+            victims.len(),
+            "{scenario:?}"
+        );
         cluster.machine(leader).heal();
         ended.iter().for_each(|id| cluster.start(*id));
     }

@@ -390,7 +390,7 @@ impl Core {
         while periodic::next_due(&self.soft).0 <= self.now_ms {
             self.step(|view, soft| {
                 if soft.unfinished_requests.take_turn() {
-                    let step = works::step(view, soft);
+                    let step = sliced_requests::step(view, soft);
                     return Ok(step.map_or_else(Vec::new, |step| step.records));
                 }
                 Ok(periodic::run(view, soft))

@@ -60,7 +60,7 @@ fn describe(cluster: &Compared, broker: i32, resource: &ConfigResource) -> BTree
 
 /// Requires that the broker still describes itself and these topics as the fixture says.
 #[track_caller]
-pub(super) fn expect_recorded(cluster: &Compared, scene: &str, broker: i32, topics: &[&str]) {
+pub(super) fn expect_recorded(cluster: &Compared, scenario: &str, broker: i32, topics: &[&str]) {
     let mut lines = describe(cluster, broker, &ConfigResource::broker(NodeId(broker)));
     for topic in topics {
         lines.extend(describe(cluster, broker, &ConfigResource::topic(*topic)));
@@ -69,7 +69,7 @@ pub(super) fn expect_recorded(cluster: &Compared, scene: &str, broker: i32, topi
 
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
     let folder = fixtures.join(release()).join("diverged");
-    let path = folder.join(format!("{scene}.tsv"));
+    let path = folder.join(format!("{scenario}.tsv"));
     if std::env::var("DESCRIPTIONS").is_ok_and(|word| word == "record") {
         fs::create_dir_all(folder).expect("a writable directory");
         fs::write(&path, &answers).expect("a writable file");

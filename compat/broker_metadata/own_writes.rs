@@ -11,7 +11,7 @@ const TOPIC: &str = "orders";
 const KEY: &str = "retention.ms";
 const WRITES: usize = 50;
 
-/// Other scenes run beside this one, so it follows the manual's advice for a busy machine.
+/// Other scenarios run beside this one, so it follows the manual's advice for a busy machine.
 const RAISED_LIMIT: &str = "kraftd.broker.propagation.wait.ms=250";
 
 /// Returns how many of the writes the other broker has not shown at once.

@@ -1,15 +1,15 @@
-//! `make bench WHAT=sick`: the time to the next write in three scenes, for three voters of kraftd
-//! and three of Java, with their default timeouts.
+//! `make bench WHAT=sick`: the time to the next write in three scenarios, for three voters of
+//! kraftd and three of Java, with their default timeouts.
 
 use std::time::Duration;
 
 use super::clients::Clients;
 use super::fault::Fault;
 use super::{leader_first, number};
-use crate::harness::{Builder, Kind, Scenes, Voters, now, within};
+use crate::harness::{Builder, Kind, Scenarios, Voters, now, within};
 use crate::quorum::JAVA;
 
-/// A scene without a write in this time has failed.
+/// A scenario without a write in this time has failed.
 const LIMIT: Duration = Duration::from_secs(60);
 /// Writes before any fault, during which the nodes finish their start.
 const HEALTHY_WRITES: usize = 100;
@@ -17,12 +17,12 @@ const HEALTHY_WRITES: usize = 100;
 const SICK_WRITES: usize = 8;
 
 /// Faults by the position of their voter; 0 is the leader.
-struct Scene {
+struct Scenario {
     name: &'static str,
     before: &'static [(usize, Fault)],
     /// The time counts from these.
     faults: &'static [(usize, Fault)],
-    /// A leader that commits without its own disk has not ended the scene.
+    /// A leader that commits without its own disk has not ended the scenario.
     needs_new_leader: bool,
 }
 
@@ -31,20 +31,20 @@ const BEHIND: Fault = Fault::Behind {
     bytes_per_second: 200_000,
 };
 
-const SCENES: [Scene; 3] = [
-    Scene {
+const SCENARIOS: [Scenario; 3] = [
+    Scenario {
         name: "the leader's disk hangs, until another leader writes",
         before: &[],
         faults: &[(0, Fault::HungDisk)],
         needs_new_leader: true,
     },
-    Scene {
+    Scenario {
         name: "all syncs take 450 ms, and the leader dies",
         before: &[(0, SLOW_DISK), (1, SLOW_DISK), (2, SLOW_DISK)],
         faults: &[(0, Fault::Killed)],
         needs_new_leader: true,
     },
-    Scene {
+    Scenario {
         name: "a voter that lacks 2 MB is needed, at 200 kB/s",
         before: &[],
         faults: &[(2, Fault::Killed), (1, BEHIND)],
@@ -52,7 +52,7 @@ const SCENES: [Scene; 3] = [
     },
 ];
 
-impl Scene {
+impl Scenario {
     /// `None` without a write within [`LIMIT`].
     fn play(&self, kind: Kind) -> Option<Duration> {
         let builder = Builder::quorum(Voters::Dynamic, &[kind; 3]);
@@ -103,19 +103,19 @@ fn seconds(time: Option<Duration>) -> String {
 }
 
 #[runs::as_benchmark]
-fn writes_resume_in_each_scene() {
+fn writes_resume_in_each_scenario() {
     let rounds = number("ROUNDS", 3).max(1);
     let mut rows = Vec::new();
-    let suite = SCENES.map(|scene| (scene.name.to_owned(), scene));
-    let report = Scenes::select(suite, |_| true).play_in_turn(|scene| {
+    let suite = SCENARIOS.map(|scenario| (scenario.name.to_owned(), scenario));
+    let report = Scenarios::select(suite, |_| true).play_in_turn(|scenario| {
         let [ours, java] = [Kind::Kraftd, JAVA].map(|kind| {
-            let mut times = Vec::from_iter((0..rounds).map(|_| scene.play(kind)));
+            let mut times = Vec::from_iter((0..rounds).map(|_| scenario.play(kind)));
             times.sort_by_key(|it| it.unwrap_or(Duration::MAX));
             let all = Vec::from_iter(times.iter().copied().map(seconds)).join(", ");
-            println!("{}: {kind:?}: {all}", scene.name);
+            println!("{}: {kind:?}: {all}", scenario.name);
             times
         });
-        rows.push((scene.name, ours.clone(), java));
+        rows.push((scenario.name, ours.clone(), java));
         assert!(!ours.contains(&None), "kraftd did not write again");
         "kraftd writes again".to_owned()
     });

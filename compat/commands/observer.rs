@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const UNKNOWN_TOPIC: i16 = 3;
 const TOPIC_EXISTS: i16 = 36;
 
-struct Scene {
+struct Scenario {
     cluster: Cluster,
     leader: i32,
     http: u16,
@@ -35,7 +35,7 @@ struct Scene {
     delays: Vec<Duration>,
 }
 
-impl Scene {
+impl Scenario {
     fn start(release: Release, voters: Voters) -> Self {
         let lines = [
             "broker.session.timeout.ms=86400000",
@@ -45,20 +45,20 @@ impl Scene {
             .controller_lines(&lines)
             .launch(&[]);
         let leader = cluster.leader();
-        let mut scene = Self {
+        let mut scenario = Self {
             cluster,
             leader,
             http: free_port(),
             expected: Vec::new(),
             delays: Vec::new(),
         };
-        scene.register_broker();
+        scenario.register_broker();
         // A Java leader sends a snapshot instead of records to a replica whose last epoch is older
         // than the leader's first snapshot. The observer would then report a gap.
         for id in 1..=3 {
-            scene.until_snapshot_after(id, 0);
+            scenario.until_snapshot_after(id, 0);
         }
-        scene
+        scenario
     }
 
     /// Returns the last offset and the file of a snapshot of a controller that ends after `offset`.
@@ -230,35 +230,35 @@ fn observe_java(release: Release, voters: Voters) {
     let seconds =
         std::env::var("KRAFTD_OBSERVER_SECONDS").map_or(0, |it| it.parse().expect("a number"));
     let kills_min = if seconds > 0 { 20 } else { 1 };
-    let mut scene = Scene::start(release, voters);
-    let mut observer = scene.observe();
+    let mut scenario = Scenario::start(release, voters);
+    let mut observer = scenario.observe();
     let (start, mut kills, mut restarts, mut killed) = (now(), 0, 0, None);
     while kills < kills_min || start.elapsed().as_secs() < seconds {
         if let Some(id) = killed {
-            scene.cluster.start(id);
-            scene.cluster.until_caught_up();
+            scenario.cluster.start(id);
+            scenario.cluster.until_caught_up();
         }
-        scene.change_topics(true);
-        killed = Some(scene.leader);
-        scene.cluster.kill(scene.leader);
-        scene.change_topics(true);
+        scenario.change_topics(true);
+        killed = Some(scenario.leader);
+        scenario.cluster.kill(scenario.leader);
+        scenario.change_topics(true);
         if kills % 7 == 0 {
             assert!(observer.stop().0.success());
-            scene.change_topics(false);
-            observer = scene.observe();
+            scenario.change_topics(false);
+            observer = scenario.observe();
             restarts += 1;
         }
         kills += 1;
     }
-    scene.assert_each_change_printed_once();
-    scene.assert_image_equals_javas_snapshot();
+    scenario.assert_each_change_printed_once();
+    scenario.assert_image_equals_javas_snapshot();
     until(
         "three voters and one observer in both views",
         TIMEOUT,
         || {
             let (view, own) = (
-                scene.cluster.until_led(&[]),
-                scene.get("quorum").expect("a response"),
+                scenario.cluster.until_led(&[]),
+                scenario.get("quorum").expect("a response"),
             );
             let ids = Vec::from_iter(view.observers.iter().map(|it| Value::from(it.0)));
             let is_listed = ids == [own["nodeId"].clone()] && own["observers"][0]["id"] == ids[0];
@@ -266,21 +266,21 @@ fn observe_java(release: Release, voters: Voters) {
         },
     );
     observer.kill();
-    fs::remove_dir_all(scene.cluster.path("observer")).expect("a directory");
-    let _observer = scene.observe();
-    scene.change_topics(true);
-    scene.assert_each_change_printed_once();
-    scene.assert_image_equals_javas_snapshot();
+    fs::remove_dir_all(scenario.cluster.path("observer")).expect("a directory");
+    let _observer = scenario.observe();
+    scenario.change_topics(true);
+    scenario.assert_each_change_printed_once();
+    scenario.assert_image_equals_javas_snapshot();
     // Offset 0 of a static quorum cannot be fetched.
-    let first = scene.get("quorum").expect("a response")["logStartOffset"].as_i64();
+    let first = scenario.get("quorum").expect("a response")["logStartOffset"].as_i64();
     assert!(matches!(first, Some(0 | 1)), "{first:?}");
-    scene.delays.sort();
+    scenario.delays.sort();
     println!(
         "Java {release}: {} topic changes, {kills} leaders killed, {restarts} restarts in {:.0?}; \
          median delay to the API {:.1?}",
-        scene.expected.len(),
+        scenario.expected.len(),
         start.elapsed(),
-        scene.delays[scene.delays.len() / 2]
+        scenario.delays[scenario.delays.len() / 2]
     );
 }
 

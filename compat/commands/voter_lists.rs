@@ -19,7 +19,7 @@ const CHECK: &str = "voter-list-incomplete";
 const OUTDATED_CHECK: &str = "controller-list-outdated";
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The voter that the brokers do not list leads only when the scene asks for it.
+/// The voter that the brokers do not list leads only when the scenario asks for it.
 fn cluster(voters: Voters, brokers: &[i32]) -> Cluster {
     let short_list =
         |cluster: &Cluster, _| format!("controller.quorum.voters={}", cluster.voter_list(&[1, 2]));

@@ -1,4 +1,4 @@
-//! The machines of a scene. Each has the number of the node that runs there.
+//! The machines of a scenario. Each has the number of the node that runs there.
 
 use std::collections::BTreeMap;
 use std::thread;

@@ -7,27 +7,27 @@ mod outcome;
 mod play;
 mod remedies;
 mod requests;
-mod scene;
+mod scenario;
 mod stage;
 mod table;
 
 use self::hosts::{Hosts, ODD};
 use self::outcome::{Outcome, WATCH, recorded};
 use self::remedies::{Operator, Remedy};
-use self::scene::{Cast, MOMENTS, Mistake, Plot, Scene};
+use self::scenario::{Cast, MOMENTS, Mistake, Plot, Scenario};
 use self::stage::Stage;
 use crate::harness::{Voters, phrase};
 
-/// Plays a scene that needs no namespaces. Pauses do not count beside other tests.
+/// Plays a scenario that needs no namespaces. Pauses do not count beside other tests.
 fn play(voters: Voters, mistake: Mistake, logged: &str) -> Vec<Remedy> {
     let plot = Plot::Mistake(mistake, MOMENTS[0]);
-    let scene = Scene { voters, plot };
-    let mut stage = Stage::new(scene, Cast::Kraftd, Hosts::loopback());
+    let scenario = Scenario { voters, plot };
+    let mut stage = Stage::new(scenario, Cast::Kraftd, Hosts::loopback());
     stage.play();
     stage[ODD].until_says(logged);
     let (own, java) = (
         Outcome::awaited(&mut stage, WATCH / 4),
-        recorded()[&scene.to_string()],
+        recorded()[&scenario.to_string()],
     );
     assert!(
         own.keeps_topic && own.facts() >= java.facts(),

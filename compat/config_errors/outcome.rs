@@ -1,4 +1,4 @@
-//! What a scene has done to the cluster, and whether that is worse than with Java.
+//! What a scenario has done to the cluster, and whether that is worse than with Java.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -56,7 +56,7 @@ impl Outcome {
         Self::new(stage, leader, broker_follows, pause)
     }
 
-    /// The facts of [`Self::watch`] for a scene beside other tests. It judges no time: after the
+    /// The facts of [`Self::watch`] for a scenario beside other tests. It judges no time: after the
     /// watch, it waits for one more commit and for the broker, as long as a busy machine needs.
     pub(super) fn awaited(stage: &mut Stage, duration: Duration) -> Self {
         // The mistake needs this time to do its harm.
@@ -133,11 +133,11 @@ pub(super) fn fixture() -> PathBuf {
     fixtures.join(release()).join("quorum-mistakes.tsv")
 }
 
-/// Java's outcomes, by scene.
+/// Java's outcomes, by scenario.
 pub(super) fn recorded() -> BTreeMap<String, Outcome> {
     let text = std::fs::read_to_string(fixture()).unwrap_or_default();
     BTreeMap::from_iter(text.lines().skip(1).map(|line| {
-        let [scene, topic, commits, broker, pause] = Vec::from_iter(line.split('\t'))[..] else {
+        let [scenario, topic, commits, broker, pause] = Vec::from_iter(line.split('\t'))[..] else {
             panic!("not a line of five columns: {line}");
         };
         let [keeps_topic, commits, broker_follows] =
@@ -148,6 +148,6 @@ pub(super) fn recorded() -> BTreeMap<String, Outcome> {
             broker_follows,
             pause_seconds: pause.parse().expect("a number"),
         };
-        (scene.to_owned(), outcome)
+        (scenario.to_owned(), outcome)
     }))
 }

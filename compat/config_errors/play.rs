@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 use super::hosts::{ALL, BROKER, CLONE, ODD, SECOND_BROKER, VOTERS};
 use super::requests;
-use super::scene::{Cast, Files, MOMENTS, Mistake, Moment, Plot};
+use super::scenario::{Cast, Files, MOMENTS, Mistake, Moment, Plot};
 use super::stage::{ORDERS, OTHER, Stage, TIMEOUT, slowly, until};
 use crate::harness::{run, within};
 
@@ -28,7 +28,7 @@ pub(super) fn copy(from: &Path, to: &Path) {
 impl Stage {
     pub(super) fn play(&mut self) {
         self.set_up_disk(BROKER);
-        match self.scene.plot {
+        match self.scenario.plot {
             Plot::Files(files) => self.start_with(files),
             Plot::Mistake(Mistake::GrownInWrongOrder, _) => self.grow_in_wrong_order(),
             Plot::Mistake(Mistake::SnapshotOfSecondCopy, _) => self.roll_back_second_copy(),
@@ -44,9 +44,9 @@ impl Stage {
 
     /// Right files format, so that only the controller judges the others.
     fn start_with(&mut self, files: Files) {
-        self.scene.plot = Plot::Mistake(Mistake::FormattedAgain, MOMENTS[0]);
+        self.scenario.plot = Plot::Mistake(Mistake::FormattedAgain, MOMENTS[0]);
         VOTERS.into_iter().for_each(|id| self.set_up_disk(id));
-        self.scene.plot = Plot::Files(files);
+        self.scenario.plot = Plot::Files(files);
         if !files.is_complete {
             self.lists.insert(ODD, vec![1, 2]);
         }
@@ -89,7 +89,7 @@ impl Stage {
             let mut files = fs::read_dir(self.metadata_dir(ODD))
                 .expect("a directory")
                 .flatten();
-            !self.scene.is_aged()
+            !self.scenario.is_aged()
                 || files.any(|file| is_snapshot(&file.file_name().to_string_lossy()))
         });
     }

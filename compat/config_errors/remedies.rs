@@ -8,7 +8,7 @@ use super::hosts::{ALL, BROKER, CLONE, ODD, VOTERS};
 use super::outcome::Outcome;
 use super::play::copy;
 use super::requests;
-use super::scene::{Cast, Mistake, Plot};
+use super::scenario::{Cast, Mistake, Plot};
 use super::stage::{ORDERS, OTHER, Stage, until};
 use crate::harness::{Voters, hold, kraftd, phrase, release, run, run_java};
 
@@ -165,7 +165,7 @@ impl<'a> Operator<'a> {
     /// The odd voter has led alone, and only idle records tell the histories apart.
     const fn has_same_topics(&self) -> bool {
         matches!(
-            self.stage.scene.plot,
+            self.stage.scenario.plot,
             Plot::Mistake(Mistake::OutdatedList, _)
         )
     }
@@ -191,7 +191,7 @@ impl<'a> Operator<'a> {
             Remedy::MoveLogAway => self.restart(node, |stage| {
                 drop(stage.move_away(&stage.metadata_dir(node)))
             }),
-            Remedy::NewDisk if self.stage.scene.voters == Voters::Static => {
+            Remedy::NewDisk if self.stage.scenario.voters == Voters::Static => {
                 self.restart(node, |stage| stage.set_up_disk(node))
             }
             Remedy::FormatWithoutVoters | Remedy::NewDisk => {
@@ -266,7 +266,7 @@ impl<'a> Operator<'a> {
         let (brokers, stage) = (self.stage.started_brokers(), &mut *self.stage);
         stage.kill_all(&ALL);
         stage.lists.clear();
-        let voters = VOTERS.map(|id| match stage.scene.voters {
+        let voters = VOTERS.map(|id| match stage.scenario.voters {
             Voters::Static => id.to_string(),
             Voters::Dynamic => format!("{id}@{}", stage.hosts.address(id)),
         });

@@ -1,4 +1,4 @@
-//! What the scenes ask of controllers and brokers. A JVM for each scene would cost too much.
+//! What the scenarios ask of controllers and brokers. A JVM for each scenario would cost too much.
 
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;

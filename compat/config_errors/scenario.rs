@@ -1,4 +1,4 @@
-//! The scenes, and which controllers play them.
+//! The scenarios, and which controllers play them.
 
 use std::fmt;
 
@@ -82,7 +82,7 @@ pub(super) enum Plot {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Scene {
+pub(super) struct Scenario {
     pub(super) voters: Voters,
     pub(super) plot: Plot,
 }
@@ -174,7 +174,7 @@ fn files() -> [Plot; 9] {
     })
 }
 
-impl Scene {
+impl Scenario {
     /// With the oldest release, only static quorums.
     pub(super) fn all() -> Vec<Self> {
         let dynamic = (release() != OLDEST).then_some(Voters::Dynamic);
@@ -216,7 +216,7 @@ impl Scene {
     }
 }
 
-impl fmt::Display for Scene {
+impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let voters = self.voters;
         match self.plot {

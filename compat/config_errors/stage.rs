@@ -1,4 +1,4 @@
-//! The cluster of a scene: on the scene's hosts, and with its mistakes in the files.
+//! The cluster of a scenario: on the scenario's hosts, and with its mistakes in the files.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,19 +8,19 @@ use std::time::Duration;
 
 use super::hosts::{ALL, BROKER, CLONE, Hosts, ODD, SECOND_BROKER, VOTERS};
 use super::requests;
-use super::scene::{Advertised, Cast, Listener, Scene};
+use super::scenario::{Advertised, Cast, Listener, Scenario};
 use crate::harness::{
     Builder, Cluster, Kind, OLDEST, Roles, Server, View, describe_quorum_on, extends_cluster,
     kraftd, release, run, test_name,
 };
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
-/// The topic with a message, which no scene should lose.
+/// The topic with a message, which no scenario should lose.
 pub(super) const ORDERS: &str = "orders";
-/// The topic of the other history, in scenes that have one.
+/// The topic of the other history, in scenarios that have one.
 pub(super) const OTHER: &str = "other";
 
-/// An idle leader commits a record in this time. More looks would starve the other scenes.
+/// An idle leader commits a record in this time. More looks would starve the other scenarios.
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Makes a condition pause whenever it does not hold.
@@ -40,7 +40,7 @@ pub(super) fn until(what: &str, condition: impl FnMut() -> bool) {
 }
 
 pub(super) struct Stage {
-    pub(super) scene: Scene,
+    pub(super) scenario: Scenario,
     pub(super) cast: Cast,
     /// The voters that a node's file lists, where these are not all.
     pub(super) lists: BTreeMap<i32, Vec<i32>>,
@@ -54,8 +54,8 @@ pub(super) struct Stage {
 extends_cluster!(Stage);
 
 impl Stage {
-    pub(super) fn new(scene: Scene, cast: Cast, hosts: Hosts) -> Self {
-        let mut cluster = Builder::new(scene.voters)
+    pub(super) fn new(scenario: Scenario, cast: Cast, hosts: Hosts) -> Self {
+        let mut cluster = Builder::new(scenario.voters)
             .nodes(Roles::Controller, Kind::Kraftd, &[1, 2, 3, CLONE])
             .brokers(release(), &[BROKER, SECOND_BROKER])
             .broker_lines(&["log.cleaner.dedupe.buffer.size=2097152"])
@@ -66,7 +66,7 @@ impl Stage {
             (node.port, node.quorum_port) = (hosts.port(host), hosts.port(host));
         }
         Self {
-            scene,
+            scenario,
             cast,
             lists: BTreeMap::new(),
             cluster,
@@ -83,7 +83,7 @@ impl Stage {
     }
 
     fn controller_lines(&self, host: i32) -> Vec<String> {
-        let (id, files, port) = (node_on(host), self.scene.files(), self.hosts.port(host));
+        let (id, files, port) = (node_on(host), self.scenario.files(), self.hosts.port(host));
         let listener = match files.listener {
             Listener::Name => self.hosts.name(host),
             Listener::Wildcard => "0.0.0.0".to_owned(),
@@ -102,13 +102,14 @@ impl Stage {
         lines.extend(
             advertised.map(|address| format!("advertised.listeners=CONTROLLER://{address}")),
         );
-        if self.scene.is_aged() {
+        if self.scenario.is_aged() {
             lines.push("metadata.log.max.record.bytes.between.snapshots=1000".to_owned());
         }
         lines
     }
 
-    /// Gives a node the kind and the file that the scene has for it now. Returns the file's path.
+    /// Gives a node the kind and the file that the scenario has for it now. Returns the file's
+    /// path.
     pub(super) fn prepare(&mut self, host: i32) -> PathBuf {
         let listed = self.lists.get(&host).map_or(&VOTERS[..], Vec::as_slice);
         self.cluster.node_mut(host).listed = Some(listed.to_vec());

@@ -1,4 +1,4 @@
-//! All scenes. `T` selects some by parts of their names.
+//! All scenarios. `T` selects some by parts of their names.
 //! `MISTAKES=record` plays Java's side instead, and `MISTAKES=outcomes` follows no remedy.
 
 use std::cmp::Ordering;
@@ -9,11 +9,11 @@ use std::{env, fs};
 use super::hosts::{BROKER, Hosts};
 use super::outcome::{HEADER, Outcome, WATCH, fixture, recorded};
 use super::remedies::Operator;
-use super::scene::{Cast, Mistake, Plot, Scene};
+use super::scenario::{Cast, Mistake, Plot, Scenario};
 use super::stage::{ORDERS, Stage};
-use crate::harness::{Report, Scenes};
+use crate::harness::{Report, Scenarios};
 
-/// A scene mostly waits.
+/// A scenario mostly waits.
 const JOBS: usize = 6;
 
 /// The row of "Where kraftd can do worse" in docs/differences.md that allows this outcome.
@@ -24,7 +24,7 @@ fn exception(stage: &Stage, own: Outcome, java: Outcome) -> Option<&'static str>
     };
     let only_lacks_broker = stage.cast == Cast::OddKraftd && with_broker.compare(java).is_ge();
 
-    match stage.scene.plot {
+    match stage.scenario.plot {
         Plot::Mistake(Mistake::OldVolumeRetiredBroker, _) if own.keeps_topic => {
             Some("a voter has another metadata log than the leader")
         }
@@ -40,16 +40,19 @@ fn exception(stage: &Stage, own: Outcome, java: Outcome) -> Option<&'static str>
     }
 }
 
-fn play_all(casts: fn(Scene) -> Vec<Cast>, play: impl Fn(Scene, Cast) -> String + Sync) -> Report {
-    let suite = Scene::all().into_iter().flat_map(|scene| {
-        let casts = casts(scene).into_iter();
-        casts.map(move |cast| (format!("{scene}/{cast:?}"), (scene, cast)))
+fn play_all(
+    casts: fn(Scenario) -> Vec<Cast>,
+    play: impl Fn(Scenario, Cast) -> String + Sync,
+) -> Report {
+    let suite = Scenario::all().into_iter().flat_map(|scenario| {
+        let casts = casts(scenario).into_iter();
+        casts.map(move |cast| (format!("{scenario}/{cast:?}"), (scenario, cast)))
     });
-    Scenes::select(suite, |_| true).play_together(JOBS, |(scene, cast)| play(scene, cast))
+    Scenarios::select(suite, |_| true).play_together(JOBS, |(scenario, cast)| play(scenario, cast))
 }
 
-fn play(scene: Scene, cast: Cast) -> (Stage, Outcome) {
-    let mut stage = Stage::new(scene, cast, Hosts::namespaces());
+fn play(scenario: Scenario, cast: Cast) -> (Stage, Outcome) {
+    let mut stage = Stage::new(scenario, cast, Hosts::namespaces());
     stage.play();
     let outcome = Outcome::watch(&mut stage, WATCH);
     (stage, outcome)
@@ -59,14 +62,14 @@ fn record() -> Report {
     let outcomes = Mutex::new(recorded());
     play_all(
         |_| vec![Cast::Java],
-        |scene, cast| {
-            let (_, outcome) = play(scene, cast);
-            println!("{scene}\t{outcome}");
+        |scenario, cast| {
+            let (_, outcome) = play(scenario, cast);
+            println!("{scenario}\t{outcome}");
             let mut outcomes = outcomes.lock().expect("no panic");
-            outcomes.insert(scene.to_string(), outcome);
+            outcomes.insert(scenario.to_string(), outcome);
             let lines = outcomes
                 .iter()
-                .map(|(scene, outcome)| format!("{scene}\t{outcome}\n"));
+                .map(|(scenario, outcome)| format!("{scenario}\t{outcome}\n"));
             let text = format!("{HEADER}\n{}", String::from_iter(lines));
             fs::write(fixture(), text).expect("a writable fixture");
             "recorded".to_owned()
@@ -74,36 +77,36 @@ fn record() -> Report {
     )
 }
 
-/// Where the operator has a choice, the scene plays again for the other history.
+/// Where the operator has a choice, the scenario plays again for the other history.
 fn follow_remedies(mut stage: Stage, outcome: Outcome, wants_orders: bool) {
-    let (scene, cast) = (stage.scene, stage.cast);
+    let (scenario, cast) = (stage.scenario, stage.cast);
     let mut operator = Operator::repair(&mut stage, wants_orders);
     operator.check(outcome);
-    println!("repaired\t{scene}/{cast:?}\t{:?}", operator.done);
+    println!("repaired\t{scenario}/{cast:?}\t{:?}", operator.done);
     if operator.had_choice && wants_orders {
         drop(stage);
-        let (stage, outcome) = play(scene, cast);
+        let (stage, outcome) = play(scenario, cast);
         follow_remedies(stage, outcome, false);
     }
 }
 
 fn compare(follows_remedies: bool) -> Report {
     let (java, tally) = (recorded(), Mutex::new(BTreeMap::<_, usize>::new()));
-    let report = play_all(Scene::casts, |scene, cast| {
-        let java = java[&scene.to_string()];
-        let (stage, own) = play(scene, cast);
+    let report = play_all(Scenario::casts, |scenario, cast| {
+        let java = java[&scenario.to_string()];
+        let (stage, own) = play(scenario, cast);
         let verdict = match own.compare(java) {
             Ordering::Greater => "better",
             Ordering::Equal => "equal",
             Ordering::Less => "worse",
         };
-        println!("{verdict}\t{scene}/{cast:?}\t{own}\tJava:\t{java}");
+        println!("{verdict}\t{scenario}/{cast:?}\t{own}\tJava:\t{java}");
         *tally.lock().expect("no panic").entry(verdict).or_default() += 1;
 
         // The remedies change the logs, so look at them first.
         let table = include_str!("../../docs/differences.md");
         let is_listed = exception(&stage, own, java).is_some_and(|row| table.contains(row));
-        if follows_remedies && matches!(scene.plot, Plot::Mistake(..)) {
+        if follows_remedies && matches!(scenario.plot, Plot::Mistake(..)) {
             follow_remedies(stage, own, true);
         }
         assert!(own.compare(java).is_ge() || is_listed, "worse than Java");

@@ -511,7 +511,7 @@ impl Run {
         format!(
             "seed {seed}, step {number}: {api} v{version}{forwarded}\n    {request}\n  Java\n    \
              {}\n  kraftd\n    {}\n  differ in (Java's, kraftd's)\n    {}\n  again: make \
-             scenes T={test} SEED={seed} COUNT={}\n",
+             scenarios T={test} SEED={seed} COUNT={}\n",
             shown(java),
             shown(kraftd),
             difference.mismatches.join("\n    "),

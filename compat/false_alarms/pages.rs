@@ -122,7 +122,7 @@ impl Pages {
     }
 }
 
-/// Whether the advice reports a loss or a failure, and so not a weakness of the scene's cluster.
+/// Whether the advice reports a loss or a failure, and so not a weakness of the scenario's cluster.
 fn is_alarming_advice(name: &str) -> bool {
     let check = kraftd_diagnosis::Check::from_name(name).expect("a known check");
     check.reports_message_loss()

@@ -22,7 +22,8 @@ pub(crate) fn kraftd_path() -> PathBuf {
     std::path::absolute(path).expect("a path")
 }
 
-/// An example of this build, such as `generate`. `make scenes` builds those that a scene needs.
+/// An example of this build, such as `generate`. `make system-tests` builds those that a system
+/// test needs.
 pub(crate) fn example(name: &str) -> PathBuf {
     let examples = Path::new(env!("CARGO_BIN_EXE_kraftd")).with_file_name("examples");
     examples.join(name)
@@ -31,7 +32,8 @@ pub(crate) fn example(name: &str) -> PathBuf {
 /// The ends of the range of releases that kraftd supports.
 pub(crate) const OLDEST: &str = "3.9.2";
 const NEWEST: &str = "4.4.0";
-/// The values of `KAFKA`. Those between the ends serve only the scenes that `make soak` names.
+/// The values of `KAFKA`. Those between the ends serve only the system tests that `make soak`
+/// names.
 const RELEASES: [&str; 4] = [OLDEST, "4.2.2", "4.3.2", NEWEST];
 
 /// The release of tools, brokers and Java controllers: `KAFKA`, or else the newest.

@@ -22,7 +22,7 @@ mod ports;
 mod process;
 #[path = "../../protocol-tests/harness/proxy.rs"]
 mod proxy;
-mod scenes;
+mod scenarios;
 pub(crate) mod security;
 pub(crate) mod stores;
 #[path = "../../protocol-tests/harness/terminal.rs"]
@@ -55,7 +55,7 @@ pub(crate) use phrase::phrase;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, hold, run};
-pub(crate) use scenes::{Report, Scenes, load_average};
+pub(crate) use scenarios::{Report, Scenarios, load_average};
 pub(crate) use terminal::start_in_terminal;
 pub(crate) use timeout::{Timeout, now};
 pub(crate) use wait::{

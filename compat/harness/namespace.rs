@@ -1,4 +1,4 @@
-//! Network namespaces, which have no way out of this machine. `make scenes` gives the rights.
+//! Network namespaces, which have no way out of this machine. `make system-tests` gives the rights.
 
 use std::fs::{self, File};
 use std::os::fd::AsFd as _;
@@ -34,6 +34,6 @@ pub(crate) fn new_machine(name: &str) -> Server {
 pub(crate) fn enter(holder: &Server) {
     for kind in ["net", "uts"] {
         let space = File::open(format!("/proc/{}/ns/{kind}", holder.pid())).expect("a process");
-        move_into_link_name_space(space.as_fd(), None).expect("the rights of `make scenes`");
+        move_into_link_name_space(space.as_fd(), None).expect("the rights of `make system-tests`");
     }
 }

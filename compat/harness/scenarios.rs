@@ -1,5 +1,5 @@
-//! Selects the scenes of a suite by `SCENES`, plays them, and reports each by its name.
-//! `make scenes` and `make bench` fill that variable from `T`.
+//! Selects the scenarios of a suite by `SCENARIOS`, plays them, and reports each by its name.
+//! `make system-tests` and `make bench` fill that variable from `T`.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -8,8 +8,8 @@ use std::{env, thread};
 
 use super::timeout::now;
 
-/// The selected scenes, each with its name.
-pub(crate) struct Scenes<T>(Vec<(String, T)>);
+/// The selected scenarios, each with its name.
+pub(crate) struct Scenarios<T>(Vec<(String, T)>);
 
 struct Played {
     name: String,
@@ -18,8 +18,8 @@ struct Played {
     has_passed: bool,
 }
 
-/// The played scenes, in the order of their suite.
-#[must_use = "a failed scene fails the test only in `expect_passed`"]
+/// The played scenarios, in the order of their suite.
+#[must_use = "a failed scenario fails the test only in `expect_passed`"]
 pub(crate) struct Report(Vec<Played>);
 
 pub(crate) fn load_average() -> String {
@@ -27,45 +27,46 @@ pub(crate) fn load_average() -> String {
     Vec::from_iter(text.split(' ').take(3)).join(" ")
 }
 
-impl<T> Scenes<T> {
-    /// Takes the scenes whose names contain a word of `SCENES`, or else those that `is_default`
-    /// accepts. A word that selects nothing fails the test.
+impl<T> Scenarios<T> {
+    /// Takes the scenarios whose names contain a word of `SCENARIOS`, or else those that
+    /// `is_default` accepts. A word that selects nothing fails the test.
     #[track_caller]
     pub(crate) fn select(
         suite: impl IntoIterator<Item = (String, T)>,
         is_default: impl Fn(&str) -> bool,
     ) -> Self {
-        let (mut scenes, words) = (
+        let (mut scenarios, words) = (
             Vec::from_iter(suite),
-            env::var("SCENES").unwrap_or_default(),
+            env::var("SCENARIOS").unwrap_or_default(),
         );
         let words = Vec::from_iter(words.split_whitespace());
         for word in &words {
-            let is_known = scenes.iter().any(|(name, _)| name.contains(word));
-            assert!(is_known, "T: no scene has {word:?} in its name");
+            let is_known = scenarios.iter().any(|(name, _)| name.contains(word));
+            assert!(is_known, "T: no scenario has {word:?} in its name");
         }
-        scenes.retain(|(name, _)| match words.is_empty() {
+        scenarios.retain(|(name, _)| match words.is_empty() {
             true => is_default(name),
             false => words.iter().any(|word| name.contains(word)),
         });
-        assert!(!scenes.is_empty(), "no scene plays by default: set T");
-        Self(scenes)
+        assert!(!scenarios.is_empty(), "no scenario plays by default: set T");
+        Self(scenarios)
     }
 
     /// Keeps the share of one test, if several tests play a suite.
     pub(crate) fn share(mut self, is_own: impl Fn(&T) -> bool) -> Self {
-        self.0.retain(|(_, scene)| is_own(scene));
+        self.0.retain(|(_, scenario)| is_own(scenario));
         self
     }
 
-    /// `play` returns the figures of a scene. It fails by a panic, and the next scene still plays.
+    /// `play` returns the figures of a scenario. It fails by a panic, and the next scenario still
+    /// plays.
     pub(crate) fn play_in_turn(self, mut play: impl FnMut(T) -> String) -> Report {
-        let played = |(name, scene)| play_one(name, || play(scene));
+        let played = |(name, scenario)| play_one(name, || play(scenario));
         Report(self.0.into_iter().map(played).collect())
     }
 
-    /// The same for `JOBS` scenes at once. Each gets a new thread with its name, because a thread
-    /// stays in the network namespace of its scene.
+    /// The same for `JOBS` scenarios at once. Each gets a new thread with its name, because a
+    /// thread stays in the network namespace of its scenario.
     pub(crate) fn play_together(
         self,
         default_jobs: usize,
@@ -81,9 +82,10 @@ impl<T> Scenes<T> {
         thread::scope(|scope| {
             for _ in 0..jobs.unwrap_or(default_jobs).max(1) {
                 scope.spawn(|| {
-                    while let Some((position, (name, scene))) = next() {
+                    while let Some((position, (name, scenario))) = next() {
                         let player = thread::Builder::new().name(name.clone());
-                        let player = player.spawn_scoped(scope, || play_one(name, || play(scene)));
+                        let player =
+                            player.spawn_scoped(scope, || play_one(name, || play(scenario)));
                         let played = player.expect("a thread").join().expect("a caught panic");
                         done.lock().expect("no panic").insert(position, played);
                     }
@@ -99,7 +101,7 @@ fn play_one(name: String, play: impl FnOnce() -> String) -> Played {
     let (time, load) = (start.elapsed(), load_average());
     let row = match &result {
         Ok(figures) => format!("{name}: {figures} ({time:.0?}, load {load})"),
-        // The list of failures at the end of a run finds the scene by these words.
+        // The list of failures at the end of a run finds the scenario by these words.
         Err(_) => format!("{name}: FAILED after {time:.0?} (load {load})"),
     };
     println!("{row}");
@@ -111,16 +113,18 @@ fn play_one(name: String, play: impl FnOnce() -> String) -> Played {
 }
 
 impl Report {
-    /// Repeats the lines of all scenes, without the output between them.
+    /// Repeats the lines of all scenarios, without the output between them.
     pub(crate) fn print(&self, title: &str) {
         println!("\n{title}");
-        self.0.iter().for_each(|scene| println!("{}", scene.row));
+        self.0
+            .iter()
+            .for_each(|scenario| println!("{}", scenario.row));
     }
 
     #[track_caller]
     pub(crate) fn expect_passed(self) {
-        let failed = self.0.into_iter().filter(|scene| !scene.has_passed);
-        let names = Vec::from_iter(failed.map(|scene| scene.name));
+        let failed = self.0.into_iter().filter(|scenario| !scenario.has_passed);
+        let names = Vec::from_iter(failed.map(|scenario| scenario.name));
         assert!(names.is_empty(), "T={} fail", names.join(","));
     }
 }

@@ -31,7 +31,7 @@ enum Host {
     Complete,
 }
 
-struct Scene {
+struct Scenario {
     /// With `min.insync.replicas` 1 and 2.
     topics: [&'static str; 2],
     boots: &'static [Host],
@@ -39,25 +39,25 @@ struct Scene {
     kept: usize,
 }
 
-const SCENES: [Scene; 4] = {
+const SCENARIOS: [Scenario; 4] = {
     use Host::*;
     [
-        Scene {
+        Scenario {
             topics: ["first-1", "first-2"],
             boots: &[LastLeader, Partial, Complete],
             kept: 100,
         },
-        Scene {
+        Scenario {
             topics: ["second-1", "second-2"],
             boots: &[Partial, LastLeader, Complete],
             kept: 100,
         },
-        Scene {
+        Scenario {
             topics: ["last-1", "last-2"],
             boots: &[Partial, Complete, LastLeader],
             kept: 100,
         },
-        Scene {
+        Scenario {
             topics: ["dead-1", "dead-2"],
             boots: &[LastLeader, Partial],
             kept: 70,
@@ -80,20 +80,24 @@ fn play_all(release: Release) {
     for kind in TWINS {
         let mut twin = Twin::launch(kind, 1, release, &[]);
         Start(ALL).play(&mut twin);
-        for scene in &SCENES {
-            scene.play(&mut twin);
+        for scenario in &SCENARIOS {
+            scenario.play(&mut twin);
         }
 
         let kept = twin.finish().kept;
-        for scene in &SCENES {
-            let expected = if kind == Kind::Kraftd { scene.kept } else { 50 };
-            let found = scene.topics.map(|topic| kept[topic]);
-            assert_eq!(found, [expected; 2], "{kind:?}: {:?}", scene.topics);
+        for scenario in &SCENARIOS {
+            let expected = if kind == Kind::Kraftd {
+                scenario.kept
+            } else {
+                50
+            };
+            let found = scenario.topics.map(|topic| kept[topic]);
+            assert_eq!(found, [expected; 2], "{kind:?}: {:?}", scenario.topics);
         }
     }
 }
 
-impl Scene {
+impl Scenario {
     fn play(&self, twin: &mut Twin) {
         let [one, two] = self.topics;
         Create(one, ALL, &["min.insync.replicas=1"]).play(twin);

@@ -1,4 +1,4 @@
-//! The table of surviving messages in docs/performance.md. Each scene is a topic of one cluster.
+//! The table of surviving messages in docs/performance.md. Each scenario is a topic of one cluster.
 
 use super::play;
 use super::steps::Step::{self, *};

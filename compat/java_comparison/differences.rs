@@ -1,4 +1,4 @@
-//! The shortest scene of each rule in which kraftd departs from Java's controller.
+//! The shortest scenario of each rule in which kraftd departs from Java's controller.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Twins: each scene plays with Java brokers under Java's controller and under kraftd, with default
-//! settings of the controllers. The outcomes are compared and printed, not the records.
+//! Twins: each scenario plays with Java brokers under Java's controller and under kraftd, with
+//! default settings of the controllers. The outcomes are compared and printed, not the records.
 //!
-//! A new scene is a list of [`Step`]s in `differences.rs` or `everyday.rs`.
+//! A new scenario is a list of [`Step`]s in `differences.rs` or `everyday.rs`.
 
 mod boots;
 mod cascade;
@@ -21,12 +21,12 @@ use self::terms::{Outcome, SESSION, TWINS};
 use self::twin::Twin;
 use crate::harness::Release;
 
-/// Plays a scene under both controllers. The brokers and `metadata.version` begin at `release`.
+/// Plays a scenario under both controllers. The brokers and `metadata.version` begin at `release`.
 fn play(voters: usize, release: Release, steps: &[Step]) -> [Outcome; 2] {
     play_with_delay(Duration::ZERO, voters, release, steps)
 }
 
-/// Like [`play`], for a scene in which docs/protection-rules.md lets kraftd elect `delay` later.
+/// Like [`play`], for a scenario in which docs/protection-rules.md lets kraftd elect `delay` later.
 fn play_with_delay(
     delay: Duration,
     voters: usize,

@@ -1,4 +1,4 @@
-//! What operators and failures do in a scene.
+//! What operators and failures do in a scenario.
 
 use std::fs;
 use std::path::Path;
@@ -52,7 +52,7 @@ pub(super) enum Step {
     ForgetStop(i32),
     /// The leader had so many further messages, which no follower has fetched.
     AddTail(i32, &'static str, usize),
-    /// The time between two events of the scene.
+    /// The time between two events of the scenario.
     Seconds(u64),
     /// A topic of one partition, with its replicas and settings.
     Create(&'static str, Brokers, &'static [&'static str]),

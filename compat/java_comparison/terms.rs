@@ -1,4 +1,4 @@
-//! The nodes, times and outcomes of scenes.
+//! The nodes, times and outcomes of scenarios.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) enum Fate {
     Offline,
 }
 
-/// What one controller made of a scene.
+/// What one controller made of a scenario.
 #[derive(Default)]
 pub(super) struct Outcome {
     /// For each step `Expect`, the time until all partitions had a leader.

@@ -1,4 +1,4 @@
-//! Scenes that resemble an outage. Neither the node nor the command may raise an alarm.
+//! Scenarios that resemble an outage. Neither the node nor the command may raise an alarm.
 
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;

@@ -8,18 +8,18 @@ mod outages;
 mod watcher;
 
 use self::watcher::{Controllers, Watched};
-use crate::harness::{Scenes, release};
+use crate::harness::{Scenarios, release};
 
-/// A scene returns its figures, and leaves a healthy cluster.
-type Scene = (&'static str, fn(&mut Watched) -> String);
+/// A scenario returns its figures, and leaves a healthy cluster.
+type Scenario = (&'static str, fn(&mut Watched) -> String);
 
-const OUTAGES: [Scene; 4] = [
+const OUTAGES: [Scenario; 4] = [
     ("outage/slow-broker", outages::slow_broker),
     ("outage/full-disk", disks::full_disk),
     ("outage/move", disks::full_disk_and_plan),
     ("outage/flood", outages::flood),
 ];
-const CALM: [Scene; 6] = [
+const CALM: [Scenario; 6] = [
     ("calm/rolling-restart", calm::rolling_restart),
     ("calm/throttle", calm::throttle),
     ("calm/slow-disks", calm::slow_disks),
@@ -27,7 +27,7 @@ const CALM: [Scene; 6] = [
     ("calm/retention", calm::retention),
     ("calm/starved", calm::starved),
 ];
-const CAUSES: [Scene; 7] = [
+const CAUSES: [Scenario; 7] = [
     ("cause/stuck-follower", causes::stuck_follower),
     ("cause/cut-off", causes::cut_off),
     ("cause/refused-topic", causes::refused_topic),
@@ -36,13 +36,13 @@ const CAUSES: [Scene; 7] = [
     ("cause/fast-growth", disks::fast_growth),
     ("cause/pauses", outages::pauses),
 ];
-/// They leave consumer groups and a second disk behind, so they follow the other scenes.
-const CURES: [Scene; 3] = [
+/// They leave consumer groups and a second disk behind, so they follow the other scenarios.
+const CURES: [Scenario; 3] = [
     ("cure/other-files", disks::other_files),
     ("cure/shorter-retention", disks::shorter_retention),
     ("cure/second-disk", disks::second_disk),
 ];
-const MEASURES: [Scene; 2] = [
+const MEASURES: [Scenario; 2] = [
     ("measure/least-delay", outages::least_delay),
     ("measure/sizes", outages::cost_of_sizes),
 ];
@@ -51,7 +51,7 @@ const MEASURES: [Scene; 2] = [
 #[runs::in_promises]
 fn status_names_what_is_wrong_with_a_running_broker() {
     let mut cluster = Watched::launch(Controllers::Combined);
-    for scene in [
+    for scenario in [
         disks::full_disk_and_plan,
         outages::name_slow_broker,
         outages::name_hung_broker,
@@ -59,7 +59,7 @@ fn status_names_what_is_wrong_with_a_running_broker() {
         outages::name_flood,
     ] {
         cluster.until_healthy();
-        scene(&mut cluster);
+        scenario(&mut cluster);
     }
 }
 
@@ -78,8 +78,8 @@ fn on_combined_nodes() {
     play(Controllers::Combined);
 }
 
-/// The scenes share a cluster, because the start of a broker costs most. After a failure, the next
-/// scene gets a new one. Only `T` selects the measures.
+/// The scenarios share a cluster, because the start of a broker costs most. After a failure, the
+/// next scenario gets a new one. Only `T` selects the measures.
 fn play(own: Controllers) {
     let all = [&OUTAGES[..], &CALM, &CAUSES, &CURES, &MEASURES].concat();
     let groups = [
@@ -87,16 +87,19 @@ fn play(own: Controllers) {
         ("java", Controllers::Java, &OUTAGES),
         ("combined", Controllers::Combined, &OUTAGES),
     ];
-    let suite = groups.into_iter().flat_map(|(group, controllers, scenes)| {
-        let scenes = scenes.iter();
-        scenes.map(move |(name, scene)| (format!("{group}/{name}"), (controllers, scene)))
-    });
-    let scenes = Scenes::select(suite, |name| !name.contains("measure/"))
+    let suite = groups
+        .into_iter()
+        .flat_map(|(group, controllers, scenarios)| {
+            let scenarios = scenarios.iter();
+            scenarios
+                .map(move |(name, scenario)| (format!("{group}/{name}"), (controllers, scenario)))
+        });
+    let scenarios = Scenarios::select(suite, |name| !name.contains("measure/"))
         .share(|(controllers, _)| *controllers == own);
     let mut kept = None;
-    let report = scenes.play_in_turn(move |(_, scene)| {
+    let report = scenarios.play_in_turn(move |(_, scenario)| {
         let mut cluster = kept.take().unwrap_or_else(|| Watched::launch(own));
-        let figures = scene(&mut cluster);
+        let figures = scenario(&mut cluster);
         cluster.until_healthy();
         kept = Some(cluster);
         format!("Kafka {}, {figures}", release())

@@ -38,7 +38,7 @@ impl Volume {
         fs::create_dir_all(&path).expect("a writable directory");
         let options = ["-t", "tmpfs", "-o", &format!("size={DISK_BYTES}"), "tmpfs"];
         let ended = run(Command::new("mount").args(options).arg(&path));
-        assert_eq!(ended.code, Some(0), "use `make scenes`: {ended:?}");
+        assert_eq!(ended.code, Some(0), "use `make system-tests`: {ended:?}");
         Self(path)
     }
 }

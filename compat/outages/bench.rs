@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use super::faulty::{Access, Fault, Faulty, VICTIM};
 use super::load::{BOTH_ACKS, Load};
-use super::scene::random_moment;
+use super::scenario::random_moment;
 use super::waits::Waits;
 use crate::harness::{
-    Builder, Kind, Scenes, Voters, hold, kraftd, load_average, now, release, run, within,
+    Builder, Kind, Scenarios, Voters, hold, kraftd, load_average, now, release, run, within,
 };
 
 /// The test ends a fault after this time: twice what a leader needs to drop a follower.
@@ -97,7 +97,7 @@ fn waits_and_losses_of_clients() {
         kinds.map(|(name, kind)| (format!("{name}/{}", case.name()), (kind, case)))
     });
 
-    let report = Scenes::select(suite, |_| true).play_together(1, |(kind, case)| {
+    let report = Scenarios::select(suite, |_| true).play_together(1, |(kind, case)| {
         let mut cluster = case.launch(kind);
         Waits::create_topics(&mut cluster);
         let fails_over = kind == Kind::Kraftd

@@ -7,46 +7,46 @@ use serde_json::Value;
 
 use super::faulty::{Access, Fault, Faulty, TIMEOUT, TOPIC, VICTIM, WITNESS};
 use super::load::{BOTH_ACKS, CROWD, Load, ONE, Producers};
-use super::scene::{Scene, last};
+use super::scenario::{Scenario, last};
 use crate::harness::{Ended, Kind, hold, kraftd, now, release, run, until, until_ok};
 
-pub(super) fn scenes() -> Vec<Scene> {
-    let mut scenes = Vec::new();
+pub(super) fn scenarios() -> Vec<Scenario> {
+    let mut scenarios = Vec::new();
     for (group, access, producers) in [
         ("login", Access::Login, ONE),
         ("crowd", Access::Login, CROWD),
         ("blind", Access::Blind, ONE),
     ] {
-        scenes.extend(Fault::SICK.map(|fault| {
+        scenarios.extend(Fault::SICK.map(|fault| {
             let name = format!("{group}/{}", fault.name());
-            Scene::new(&name, access, move |cluster| {
+            Scenario::new(&name, access, move |cluster| {
                 fail_over(cluster, fault, producers)
             })
         }));
     }
-    scenes.push(Scene::new("peer/unreachable", Access::Peer, |cluster| {
+    scenarios.push(Scenario::new("peer/unreachable", Access::Peer, |cluster| {
         fail_over(cluster, Fault::Unreachable, BOTH_ACKS)
     }));
-    scenes.push(Scene::new("lasting", Access::Login, stay_unreachable));
+    scenarios.push(Scenario::new("lasting", Access::Login, stay_unreachable));
     for (group, controller) in [("report", Kind::Kraftd), ("java", Kind::Java(release()))] {
-        scenes.extend(Fault::SICK.map(|fault| {
+        scenarios.extend(Fault::SICK.map(|fault| {
             let name = format!("{group}/{}", fault.name());
-            let scene = Scene::new(&name, Access::Login, move |cluster| {
+            let scenario = Scenario::new(&name, Access::Login, move |cluster| {
                 follow_status(cluster, fault, false)
             });
-            Scene {
+            Scenario {
                 controller,
-                ..scene
+                ..scenario
             }
         }));
         let late = |cluster: &mut Faulty| follow_status(cluster, Fault::Unreachable, true);
-        let scene = Scene::new(&format!("{group}/shrunk"), Access::Login, late);
-        scenes.push(Scene {
+        let scenario = Scenario::new(&format!("{group}/shrunk"), Access::Login, late);
+        scenarios.push(Scenario {
             controller,
-            ..scene
+            ..scenario
         });
     }
-    scenes
+    scenarios
 }
 
 /// Returns the time until other brokers lead.

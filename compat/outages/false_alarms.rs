@@ -1,4 +1,4 @@
-//! Scenes that resemble a sick broker, in which `failover` must fence and demote no broker.
+//! Scenarios that resemble a sick broker, in which `failover` must fence and demote no broker.
 
 use std::time::Duration;
 
@@ -6,31 +6,31 @@ use kafka_protocol::messages::ApiKey;
 
 use super::faulty::{Access, BROKERS, Fault, Faulty, TIMEOUT, VICTIM, WITNESS};
 use super::load::{Load, ONE};
-use super::scene::{Scene, burners, last};
+use super::scenario::{Scenario, burners, last};
 use crate::harness::{hold, until};
 
 /// About 9 MB. A follower fetches 1 MB at a time.
 const BACKLOG: &str = "300000";
 
-pub(super) fn scenes() -> Vec<Scene> {
+pub(super) fn scenarios() -> Vec<Scenario> {
     let under_load = |name, steps: fn(&mut Faulty)| {
-        Scene::new(name, Access::Login, move |cluster| {
+        Scenario::new(name, Access::Login, move |cluster| {
             expect_no_removal(cluster, steps)
         })
     };
     let followers = |name, access, fault| {
-        Scene::new(name, access, move |cluster| {
+        Scenario::new(name, access, move |cluster| {
             hang_both_followers(cluster, fault)
         })
     };
     vec![
-        Scene::new("well/idle", Access::Login, idle),
+        Scenario::new("well/idle", Access::Login, idle),
         under_load("well/pause", pause),
         under_load("well/slow-disks", slow_disks),
         under_load("well/metadata-log", hang_metadata_log),
         under_load("well/new-controller", new_controller),
         under_load("well/throttle", throttle),
-        Scene::new("well/catch-up", Access::Login, catch_up),
+        Scenario::new("well/catch-up", Access::Login, catch_up),
         followers("followers/files", Access::Login, Fault::HungFiles),
         followers("followers/disks", Access::Login, Fault::HungDisk),
         followers("followers/unqueried", Access::Blind, Fault::HungFiles),

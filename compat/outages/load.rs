@@ -1,4 +1,4 @@
-//! The producers of one scene: what they have waited, and which of their messages are lost.
+//! The producers of one scenario: what they have waited, and which of their messages are lost.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -6,10 +6,10 @@ mod cures;
 mod false_alarms;
 mod faulty;
 mod load;
-mod scene;
+mod scenario;
 mod silent_controller;
 mod suite;
 mod waits;
 mod whole_stop;
 
-pub(crate) use self::scene::{burners, last};
+pub(crate) use self::scenario::{burners, last};

@@ -1,4 +1,4 @@
-//! One scene of an outage, and the load on the machine beside it.
+//! One scenario of an outage, and the load on the machine beside it.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::process::Command;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::faulty::{Access, Faulty};
 use crate::harness::{Kind, Server, hold, is_full};
 
-pub(super) struct Scene {
+pub(super) struct Scenario {
     pub(super) name: String,
     pub(super) controller: Kind,
     pub(super) access: Access,
@@ -15,7 +15,7 @@ pub(super) struct Scene {
     pub(super) play: Box<dyn Fn(&mut Faulty) -> String>,
 }
 
-impl Scene {
+impl Scenario {
     pub(super) fn new(
         name: &str,
         access: Access,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::scene::random_moment;
+use super::scenario::random_moment;
 use crate::harness::security::Protocol;
 use crate::harness::stores::Store;
 use crate::harness::{
-    Builder, Cluster, Kind, Scenes, Voters, hold, http_get, now, phrase, release, until,
+    Builder, Cluster, Kind, Scenarios, Voters, hold, http_get, now, phrase, release, until,
 };
 
 const BROKERS: [i32; 3] = [101, 102, 103];
@@ -52,7 +52,7 @@ fn freezes_of_the_active_controller_fence_no_broker() {
     let protocols = [("plaintext", None), ("sasl-ssl", Some(Protocol::Scram))];
     let suite = protocols.map(|(name, protocol)| (format!("freezes/{name}"), protocol));
 
-    let report = Scenes::select(suite, |_| true).play_together(1, |protocol| {
+    let report = Scenarios::select(suite, |_| true).play_together(1, |protocol| {
         let mut builder = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd; 3])
             .without_proxies()
             .http()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::harness::{Builder, Cluster, Kind, OLDEST, Scenes, Voters, hold, now, release};
+use crate::harness::{Builder, Cluster, Kind, OLDEST, Scenarios, Voters, hold, now, release};
 
 /// The last broker gets its signal this much later than the others, in every second stop.
 const SKEW: Duration = Duration::from_secs(3);
@@ -21,7 +21,7 @@ fn every_stop_of_everything_is_clean() {
     let stops = std::env::var("STOPS").map_or(2, |text| text.parse().expect("a number"));
     let suite = [1, 3].map(|voters| (format!("stops/{voters}-voters"), voters));
 
-    let report = Scenes::select(suite, |_| true).play_in_turn(|voters| {
+    let report = Scenarios::select(suite, |_| true).play_in_turn(|voters| {
         let brokers = [101, 102, 103];
         let mut cluster = launch(voters, &brokers, "101,102,103;102,103,101;103,101,102");
 

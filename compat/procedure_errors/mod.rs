@@ -22,7 +22,7 @@ mod voters;
 use self::record::Outcome::{self, Cured, Harmless, Refused};
 use self::trial::Trial;
 use crate::harness::Voters::{Dynamic, Static};
-use crate::harness::{Scenes, release};
+use crate::harness::{Scenarios, release};
 
 /// A slip waits for about half of its time.
 const JOBS: usize = 3;
@@ -100,7 +100,7 @@ impl Slip {
 #[runs::with_suite]
 fn table_has_the_expected_outcomes() {
     let suite = slips().into_iter().map(|slip| (slip.name.to_owned(), slip));
-    let report = Scenes::select(suite, |_| true).play_together(JOBS, Slip::judge);
+    let report = Scenarios::select(suite, |_| true).play_together(JOBS, Slip::judge);
     report.print(&format!("Slips with Kafka {}:", release()));
     report.expect_passed();
 }

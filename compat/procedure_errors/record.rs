@@ -1,4 +1,4 @@
-//! What happened in one scene, and the outcome that follows from it.
+//! What happened in one scenario, and the outcome that follows from it.
 
 use std::fmt;
 

@@ -159,14 +159,14 @@ impl Source {
     }
 }
 
-struct Scene {
+struct Scenario {
     cluster: Cluster,
     closed_port: u16,
     /// The kernel completes the connections to this socket, but nobody reads from them.
     silent_socket: TcpListener,
 }
 
-impl Scene {
+impl Scenario {
     /// One controller with all its protections, and two brokers, all with SASL over TLS.
     fn launch() -> Self {
         let mut cluster = Builder::quorum(Voters::Dynamic, &[Kind::Kraftd])
@@ -188,13 +188,13 @@ impl Scene {
         let acl = Vec::from_iter(acl.split(' '));
         cluster.tool("org.apache.kafka.tools.AclCommand", &acl);
 
-        let scene = Self {
+        let scenario = Self {
             cluster,
             closed_port: free_port(),
             silent_socket: TcpListener::bind((Ipv4Addr::LOCALHOST, free_port())).expect("a port"),
         };
-        scene.write_client_configs();
-        scene
+        scenario.write_client_configs();
+        scenario
     }
 
     /// Writes a client config for each [`Source`], under its name.
@@ -341,12 +341,12 @@ fn client_config(cluster: &Cluster, user: &str) -> String {
 
 #[runs::in_ci]
 fn each_command_meets_each_refusal() {
-    let mut scene = Scene::launch();
-    let mut wrong_cells = scene.play(&Vec::from_iter(0..ELECT));
+    let mut scenario = Scenario::launch();
+    let mut wrong_cells = scenario.play(&Vec::from_iter(0..ELECT));
 
     // `elect` needs the brokers only if a partition has no leader.
-    scene.take_topic_offline();
-    wrong_cells.extend(scene.play(&[ELECT]));
+    scenario.take_topic_offline();
+    wrong_cells.extend(scenario.play(&[ELECT]));
 
     assert!(wrong_cells.is_empty(), "{}", wrong_cells.join("\n"));
 }

@@ -1,6 +1,6 @@
 //! Counts instructions with callgrind.
 //!
-//! Callgrind slows a program a hundredfold while it counts. So each row prepares its scene on a
+//! Callgrind slows a program a hundredfold while it counts. So each row prepares its scenario on a
 //! thread of its own, and waits there. Counting begins when all rows are prepared.
 
 use std::cell::RefCell;

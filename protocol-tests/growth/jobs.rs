@@ -10,23 +10,25 @@ use kraftd::inspection::source::live::Live;
 use kraftd_common::layers::Description;
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::Request;
-use kraftd_core::controller::safeguards::{BrokerMonitor, ExternalBrokerMonitor, SafeguardPolicy};
+use kraftd_core::controller::protections::{
+    BrokerMonitor, ExternalBrokerMonitor, ProtectionPolicy,
+};
 use kraftd_core::image::Image;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::protection::Trial;
 use kraftd_core::types::{Instant, NodeId, Offset};
 use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::digest::TopicDigestTracker;
-use kraftd_diagnosis::facts::meter::job::{
-    MeterOptions, Outcome, QueriedOffsets, TICK_MS, Task, TransactionOffsets,
+use kraftd_diagnosis::facts::poller::job::{
+    Outcome, PollerOptions, QueriedOffsets, TICK_MS, Task, TransactionOffsets,
 };
-use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
+use kraftd_diagnosis::facts::poller::{BrokerPoller, PollerInput};
 use kraftd_diagnosis::facts::report;
 use kraftd_diagnosis::facts::series::SeriesRecorder;
-use kraftd_diagnosis::protections::doubts::AccessDoubts;
 use kraftd_diagnosis::protections::exemption::CrashDetectionExemption;
 use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_directory_ids};
-use kraftd_diagnosis::protections::rights::full_trial_sample;
+use kraftd_diagnosis::protections::permissions::full_trial_sample;
+use kraftd_diagnosis::protections::unverified_permissions::AccessDoubts;
 use kraftd_diagnosis::{Counts, MinIsrDefaults, Scope, Subject, Timeline, Verdict, diagnose};
 
 use super::cluster::{FIRST_BROKER, topic};
@@ -34,133 +36,153 @@ use super::counter::count;
 use super::quorum::{Quorum, answer, new_topic};
 use super::requests::{self, deletion, fence, new_acl, new_broker, new_quota, new_user, shrinking};
 use super::row::Part::{self, Acls, Brokers, Configs, Moves, Partitions, Quotas, Topics, Users};
-use super::row::{Row, Scene, row};
+use super::row::{Row, Scenario, row};
 
 const EACH_BROKER: (&[Part], &str) = (&[Brokers], "it has each broker");
 /// The controller's login at the brokers. No ACL names it, so each topic is a doubt.
 const LOGIN: Option<&str> = Some("controller");
 
-const fn of_brokers(name: &'static str, play: fn(&mut Scene<'_>)) -> Row {
+const fn of_brokers(name: &'static str, play: fn(&mut Scenario<'_>)) -> Row {
     let (parts, why) = EACH_BROKER;
     row(name, play).grows(parts, why)
 }
 
 pub(crate) const ROWS: &[Row] = &[
-    of_brokers("core: six seconds", |scene| six_seconds(scene, None)),
-    of_brokers("core: six seconds, no broker applies metadata", |scene| {
-        let offset = scene.quorum.heartbeat(FIRST_BROKER).current_metadata_offset;
-        pass_seconds(scene, 10, Some(offset));
-        six_seconds(scene, Some(offset));
+    of_brokers("core: six seconds", |scenario| six_seconds(scenario, None)),
+    of_brokers(
+        "core: six seconds, no broker applies metadata",
+        |scenario| {
+            let offset = scenario
+                .quorum
+                .heartbeat(FIRST_BROKER)
+                .current_metadata_offset;
+            pass_seconds(scenario, 10, Some(offset));
+            six_seconds(scenario, Some(offset));
+        },
+    ),
+    of_brokers("core: six seconds, one replica lags", |scenario| {
+        scenario.quorum.write(2, shrinking(scenario));
+        six_seconds(scenario, None);
     }),
-    of_brokers("core: six seconds, one replica lags", |scene| {
-        scene.quorum.write(2, shrinking(scene));
-        six_seconds(scene, None);
-    }),
-    of_brokers("core: a round of elections, none needed", |scene| {
+    of_brokers("core: a round of elections, none needed", |scenario| {
         let preferred = ("leader.imbalance.check.interval.seconds", "1");
         periodic(
-            scene,
+            scenario,
             &[preferred, ("unclean.leader.election.interval.ms", "1000")],
         );
     }),
-    row("core: the expiry of tokens", |scene| {
+    row("core: the expiry of tokens", |scenario| {
         periodic(
-            scene,
+            scenario,
             &[("delegation.token.expiry.check.interval.ms", "1000")],
         );
     })
     .grows(&[Users, Brokers], "once an hour, it reads each token"),
-    of_brokers("core: the status", |scene| {
-        let now = scene.quorum.now();
-        assert!(count(|| scene.quorum.leader().status(now)).is_active);
+    of_brokers("core: the status", |scenario| {
+        let now = scenario.quorum.now();
+        assert!(count(|| scenario.quorum.leader().status(now)).is_active);
     }),
-    row("snapshot", |scene| {
+    row("snapshot", |scenario| {
         let mut records = 0;
-        count(|| scene.image.emit_borrowed(&mut |_| records += 1));
-        assert!(records > scene.image.partition_count());
+        count(|| scenario.image.emit_borrowed(&mut |_| records += 1));
+        assert!(records > scenario.image.partition_count());
     })
     .grows(
         &[Topics, Partitions, Acls, Users, Quotas, Configs],
         "it has all metadata",
     ),
-    row("history: a new topic", |scene| {
-        history(scene, 7, creation(scene))
+    row("history: a new topic", |scenario| {
+        history(scenario, 7, creation(scenario))
     }),
-    row("history: a deleted topic", |scene| {
-        history(scene, 5, deletion(scene))
+    row("history: a deleted topic", |scenario| {
+        history(scenario, 5, deletion(scenario))
     }),
-    row("history: a smaller ISR", |scene| {
-        history(scene, 2, shrinking(scene))
+    row("history: a smaller ISR", |scenario| {
+        history(scenario, 2, shrinking(scenario))
     }),
-    row("history: a setting", |scene| {
+    row("history: a setting", |scenario| {
         history(
-            scene,
+            scenario,
             1,
-            requests::setting(scene, 2, &topic(0), "retention.ms"),
+            requests::setting(scenario, 2, &topic(0), "retention.ms"),
         );
     }),
-    row("history: a new ACL", |scene| {
-        history(scene, 3, new_acl(&scene.name()))
+    row("history: a new ACL", |scenario| {
+        history(scenario, 3, new_acl(&scenario.name()))
     }),
-    row("history: a new user", |scene| {
-        history(scene, 0, new_user(&scene.name()))
+    row("history: a new user", |scenario| {
+        history(scenario, 0, new_user(&scenario.name()))
     }),
-    row("history: a new quota", |scene| {
-        history(scene, 1, new_quota(scene))
+    row("history: a new quota", |scenario| {
+        history(scenario, 1, new_quota(scenario))
     }),
-    of_brokers("diagnosis: after a new topic", |scene| {
-        scrape(scene, 7, creation(scene));
+    of_brokers("diagnosis: after a new topic", |scenario| {
+        scrape(scenario, 7, creation(scenario));
     }),
-    of_brokers("diagnosis: after a new topic, one broker down", |scene| {
-        fence(scene, FIRST_BROKER);
-        assert!(!scrape(scene, 7, creation(scene)).findings().is_empty());
-    }),
-    row("diagnosis: after a smaller ISR", |scene| {
-        scrape(scene, 2, shrinking(scene));
+    of_brokers(
+        "diagnosis: after a new topic, one broker down",
+        |scenario| {
+            fence(scenario, FIRST_BROKER);
+            assert!(
+                !scrape(scenario, 7, creation(scenario))
+                    .findings()
+                    .is_empty()
+            );
+        },
+    ),
+    row("diagnosis: after a smaller ISR", |scenario| {
+        scrape(scenario, 2, shrinking(scenario));
     })
     .grows(
         &[Brokers, Moves],
         "it has each broker and each reassignment",
     ),
-    of_brokers("diagnosis: after a new broker", |scene| {
-        scrape(scene, 4, new_broker(9_000 + scene.round));
+    of_brokers("diagnosis: after a new broker", |scenario| {
+        scrape(scenario, 4, new_broker(9_000 + scenario.round));
     }),
-    of_brokers("protections: after a new topic", |scene| {
-        protections(scene, 7, creation(scene));
+    of_brokers("protections: after a new topic", |scenario| {
+        protections(scenario, 7, creation(scenario));
     }),
-    of_brokers("protections: after a deleted topic", |scene| {
-        protections(scene, 5, deletion(scene));
+    of_brokers("protections: after a deleted topic", |scenario| {
+        protections(scenario, 5, deletion(scenario));
     }),
-    of_brokers("protections: after a new ACL", |scene| {
-        protections(scene, 3, new_acl(&topic(scene.round)));
+    of_brokers("protections: after a new ACL", |scenario| {
+        protections(scenario, 3, new_acl(&topic(scenario.round)));
     }),
     row("protections: the trial of a new doubt", short_trial).grows(
         &[Topics, Partitions],
         "it searches for 2,000 partitions of the broker",
     ),
-    row("protections: all topics", |scene| {
-        count(|| AccessDoubts::of(scene.image, LOGIN));
+    row("protections: all topics", |scenario| {
+        count(|| AccessDoubts::of(scenario.image, LOGIN));
     })
     .grows(
         &[Topics, Acls],
         "after the start, and after a new ACL on many topics",
     ),
-    row("protections: the whole trial of a broker", |scene| {
-        let broker = scene.image.broker(NodeId(FIRST_BROKER)).unwrap();
-        let chosen =
-            count(|| full_trial_sample(scene.image, Offset::ZERO, broker, LOGIN, &BTreeSet::new()));
+    row("protections: the whole trial of a broker", |scenario| {
+        let broker = scenario.image.broker(NodeId(FIRST_BROKER)).unwrap();
+        let chosen = count(|| {
+            full_trial_sample(
+                scenario.image,
+                Offset::ZERO,
+                broker,
+                LOGIN,
+                &BTreeSet::new(),
+            )
+        });
         assert!(!chosen.partitions.is_empty());
     })
     .grows(
         &[Topics, Acls],
         "at most once a minute, it tries the ACLs of the broker's topics",
     ),
-    row("protections: exempt brokers and old replicas", |scene| {
-        let settings = &scene.quorum.settings;
+    row("protections: exempt brokers and old replicas", |scenario| {
+        let settings = &scenario.quorum.settings;
         count(|| {
             (
-                CrashDetectionExemption::find(|| scene.image.clone(), settings),
-                brokers_without_directory_ids(|| scene.image.clone()),
+                CrashDetectionExemption::find(|| scenario.image.clone(), settings),
+                brokers_without_directory_ids(|| scenario.image.clone()),
             )
         });
     })
@@ -168,58 +190,60 @@ pub(crate) const ROWS: &[Row] = &[
         &[Topics, Partitions],
         "both are read about once a minute, and not by the core",
     ),
-    row("digest: after a new topic", |scene| {
+    row("digest: after a new topic", |scenario| {
         let mut digester = TopicDigestTracker::default();
-        let before = digester.update(scene.quorum.leader().published()).unwrap();
-        scene.quorum.create(&scene.name());
-        let after = count(|| digester.update(scene.quorum.leader().published())).unwrap();
+        let before = digester
+            .update(scenario.quorum.leader().published())
+            .unwrap();
+        scenario.quorum.create(&scenario.name());
+        let after = count(|| digester.update(scenario.quorum.leader().published())).unwrap();
         assert_ne!(before.sum, after.sum);
     }),
-    row("meter: twenty seconds", meter).grows(
+    row("poller: twenty seconds", poller).grows(
         &[Brokers, Moves],
         "it has each broker and each reassignment",
     ),
     of_brokers("observer: ten rounds of samples", observe),
 ];
 
-fn creation(scene: &Scene<'_>) -> Request {
-    Request::CreateTopics(new_topic(&scene.name()))
+fn creation(scenario: &Scenario<'_>) -> Request {
+    Request::CreateTopics(new_topic(&scenario.name()))
 }
 
 /// Each broker sends a heartbeat each second, with this offset or with the newest one.
-fn pass_seconds(scene: &mut Scene<'_>, seconds: u64, offset: Option<i64>) {
+fn pass_seconds(scenario: &mut Scenario<'_>, seconds: u64, offset: Option<i64>) {
     for _ in 0..seconds {
-        for id in scene.image.brokers().keys() {
-            let mut beat = scene.quorum.heartbeat(id.0);
+        for id in scenario.image.brokers().keys() {
+            let mut beat = scenario.quorum.heartbeat(id.0);
             beat.current_metadata_offset = offset.unwrap_or(beat.current_metadata_offset);
-            scene.quorum.request(1, Request::BrokerHeartbeat(beat));
+            scenario.quorum.request(1, Request::BrokerHeartbeat(beat));
         }
-        scene.quorum.pass(1_000);
+        scenario.quorum.pass(1_000);
     }
 }
 
-fn six_seconds(scene: &mut Scene<'_>, offset: Option<i64>) {
-    count(|| pass_seconds(scene, 6, offset));
-    assert!(scene.quorum.image().is_active(FIRST_BROKER));
+fn six_seconds(scenario: &mut Scenario<'_>, offset: Option<i64>) {
+    count(|| pass_seconds(scenario, 6, offset));
+    assert!(scenario.quorum.image().is_active(FIRST_BROKER));
 }
 
 /// A second in which the task of these keys is due, and no visit to the brokers.
-fn periodic(scene: &mut Scene<'_>, keys: &[(&str, &str)]) {
+fn periodic(scenario: &mut Scenario<'_>, keys: &[(&str, &str)]) {
     let others = [
         ("kraftd.sick.broker.action", "off"),
         ("kraftd.broker.crash.detection", "false"),
     ];
     let keys = [keys, &others].concat();
-    scene.quorum = Quorum::start(scene.image, &keys);
-    scene.quorum.pass(2_000);
-    count(|| scene.quorum.pass(1_000));
+    scenario.quorum = Quorum::start(scenario.image, &keys);
+    scenario.quorum.pass(2_000);
+    count(|| scenario.quorum.pass(1_000));
 }
 
 /// The recent changes, the timeline and the graphs of the page read each batch.
-fn history(scene: &mut Scene<'_>, version: i16, request: Request) {
-    let before = scene.quorum.leader().published().clone();
-    scene.quorum.write(version, request);
-    let batch = Batch::parse(scene.quorum.appends[0].pop().unwrap()).unwrap();
+fn history(scenario: &mut Scenario<'_>, version: i16, request: Request) {
+    let before = scenario.quorum.leader().published().clone();
+    scenario.quorum.write(version, request);
+    let batch = Batch::parse(scenario.quorum.appends[0].pop().unwrap()).unwrap();
     let mut feed = Feed::new(before.image.clone(), before.end, before.end, false);
     let mut series = SeriesRecorder::new(&before.image, before.end, before.last_timestamp, None);
     let mut timeline = Timeline::default();
@@ -233,13 +257,13 @@ fn history(scene: &mut Scene<'_>, version: i16, request: Request) {
 }
 
 /// What each scrape of the metrics and each page does, after one that came before the request.
-fn scrape(scene: &mut Scene<'_>, version: i16, request: Request) -> Verdict {
+fn scrape(scenario: &mut Scenario<'_>, version: i16, request: Request) -> Verdict {
     let published = Arc::new(ArcSwap::from_pointee(
-        scene.quorum.leader().published().clone(),
+        scenario.quorum.leader().published().clone(),
     ));
     let (live, mut counts) = (Live::new(published, PathBuf::new()), Counts::default());
-    let now = scene.quorum.now();
-    live.set_status(scene.quorum.leader().status(now));
+    let now = scenario.quorum.now();
+    live.set_status(scenario.quorum.leader().status(now));
     let mut look = |image: &Image| {
         counts.update(image, MinIsrDefaults::new(image, None));
         let subject = Subject {
@@ -253,9 +277,9 @@ fn scrape(scene: &mut Scene<'_>, version: i16, request: Request) -> Verdict {
         };
         diagnose(&subject, &Acceptance::default())
     };
-    look(scene.quorum.image());
-    scene.quorum.write(version, request);
-    let verdict = count(|| look(scene.quorum.image()));
+    look(scenario.quorum.image());
+    scenario.quorum.write(version, request);
+    let verdict = count(|| look(scenario.quorum.image()));
     let mut checks = verdict.findings().iter().map(|found| found.check);
     assert!(checks.any(|check| check == kraftd_diagnosis::Check::ProtectionUnused));
     verdict
@@ -274,12 +298,14 @@ fn all_passed(image: &Image) -> (AccessDoubts, BTreeMap<i32, Trial>) {
     (doubts, trials)
 }
 
-fn short_trial(scene: &mut Scene<'_>) {
-    let (mut doubts, mut trials) = all_passed(scene.quorum.image());
-    scene.quorum.write(3, new_acl(&topic(10 * scene.round)));
-    let (image, mut taken) = (scene.quorum.image(), BTreeSet::new());
+fn short_trial(scenario: &mut Scenario<'_>) {
+    let (mut doubts, mut trials) = all_passed(scenario.quorum.image());
+    scenario
+        .quorum
+        .write(3, new_acl(&topic(10 * scenario.round)));
+    let (image, mut taken) = (scenario.quorum.image(), BTreeSet::new());
     doubts.update(image, LOGIN, &mut trials);
-    let changed = image.topic_by_name(&topic(10 * scene.round)).unwrap();
+    let changed = image.topic_by_name(&topic(10 * scenario.round)).unwrap();
     let leader = changed.found_partitions().next().unwrap().state.leader();
     let broker = image.broker(NodeId(leader)).unwrap();
     count(|| doubts.short_trial_sample(image, Offset::ZERO, broker, LOGIN, &mut taken));
@@ -287,14 +313,14 @@ fn short_trial(scene: &mut Scene<'_>) {
 }
 
 /// The second after the request.
-fn protections(scene: &mut Scene<'_>, version: i16, request: Request) {
-    let (mut doubts, mut trials) = all_passed(scene.quorum.image());
-    scene.quorum.write(version, request);
-    let (image, settings) = (scene.quorum.image(), &scene.quorum.settings);
+fn protections(scenario: &mut Scenario<'_>, version: i16, request: Request) {
+    let (mut doubts, mut trials) = all_passed(scenario.quorum.image());
+    scenario.quorum.write(version, request);
+    let (image, settings) = (scenario.quorum.image(), &scenario.quorum.settings);
     count(|| {
         doubts.update(image, LOGIN, &mut trials);
         let means = ProtectionEvidence {
-            policy: SafeguardPolicy::resolve(image, settings),
+            policy: ProtectionPolicy::resolve(image, settings),
             user: LOGIN,
             authorizer: settings.authorizer.as_ref(),
             trials: &trials,
@@ -333,30 +359,30 @@ fn outcome(task: &Task) -> Outcome {
 }
 
 fn ends_of(
-    probe: &kraftd_diagnosis::facts::meter::job::PartitionProbe,
+    probe: &kraftd_diagnosis::facts::poller::job::PartitionProbe,
 ) -> impl Iterator<Item = ((kraftd_core::image::PartitionKey, i32), i64)> {
     probe.peers.iter().map(|peer| ((probe.key(), *peer), 0))
 }
 
 /// The measurements at the brokers, after their first minute.
-fn meter(scene: &mut Scene<'_>) {
-    let mut meter = Meter::new(MeterOptions::default(), BTreeSet::new());
+fn poller(scenario: &mut Scenario<'_>) {
+    let mut poller = BrokerPoller::new(PollerOptions::default(), BTreeSet::new());
     let mut run = |from_ms: u64, to_ms: u64| {
         let mut jobs = 0;
         for tick in from_ms / TICK_MS..to_ms / TICK_MS {
-            let present = MeterInput {
-                image: scene.image,
+            let present = PollerInput {
+                image: scenario.image,
                 metadata_offset: Some(Offset::ZERO),
                 warn_percent: 90,
                 now: Instant(tick * TICK_MS),
             };
-            for job in meter.start_due_jobs(present) {
+            for job in poller.start_due_jobs(present) {
                 let result = outcome(&job.task);
-                meter.handle_outcome(job, result, present);
+                poller.handle_outcome(job, result, present);
                 jobs += 1;
             }
             if tick.is_multiple_of(4) {
-                report::encode(&meter.facts(present), 90);
+                report::encode(&poller.facts(present), 90);
             }
         }
         jobs
@@ -366,16 +392,16 @@ fn meter(scene: &mut Scene<'_>) {
 }
 
 /// An observer searches for sick brokers from the outside.
-fn observe(scene: &mut Scene<'_>) {
+fn observe(scenario: &mut Scenario<'_>) {
     let mut watch = ExternalBrokerMonitor::new(BrokerMonitor::SAMPLE_SIZE);
     let mut rounds = |first: u64| {
         let times = (first..first + 10).map(|round| Instant(round * 1_000));
         let queries = times.map(|now| {
-            watch.finish_round(scene.image, now);
-            let queries = watch.start_round(scene.image, now, |broker| broker.endpoints.first());
+            watch.finish_round(scenario.image, now);
+            let queries = watch.start_round(scenario.image, now, |broker| broker.endpoints.first());
             let answers = queries.into_iter().map(answer);
             answers
-                .map(|ends| watch.on_answer(scene.image, &ends, now))
+                .map(|ends| watch.on_answer(scenario.image, &ends, now))
                 .count()
         });
         queries.sum::<usize>()

@@ -22,26 +22,26 @@ use super::cluster::{ADMIN, user};
 use super::counter::count;
 use super::quorum::{Quorum, new_topic};
 use super::row::Part::Brokers;
-use super::row::{Row, Scene, row};
+use super::row::{Row, Scenario, row};
 
 pub(crate) const ROWS: &[Row] = &[
-    row("ApiVersions", |scene| {
-        let mut line = Line::open(scene, "PLAINTEXT");
+    row("ApiVersions", |scenario| {
+        let mut line = Line::open(scenario, "PLAINTEXT");
         let response = count(|| line.call(0, &m::ApiVersionsRequest::default()));
         assert!(!response.api_keys.is_empty());
     }),
-    row("DescribeCluster", |scene| {
-        let mut line = Line::open(scene, "PLAINTEXT");
+    row("DescribeCluster", |scenario| {
+        let mut line = Line::open(scenario, "PLAINTEXT");
         let request = m::DescribeClusterRequest::default().with_endpoint_type(2);
         assert!(!count(|| line.call(1, &request)).brokers.is_empty());
     }),
     row("Envelope, with CreateTopics", forward).grows(&[Brokers], "as CreateTopics"),
-    row("SaslHandshake, with its connection", |scene| {
-        let mut line = Line::open(scene, "SASL_PLAINTEXT");
+    row("SaslHandshake, with its connection", |scenario| {
+        let mut line = Line::open(scenario, "SASL_PLAINTEXT");
         count(|| line.shake_hands());
     }),
-    row("SaslAuthenticate, with its handshake", |scene| {
-        let mut line = Line::open(scene, "SASL_PLAINTEXT");
+    row("SaslAuthenticate, with its handshake", |scenario| {
+        let mut line = Line::open(scenario, "SASL_PLAINTEXT");
         let first = format!("n,,n={},r=nonce", user(7));
         let request = m::SaslAuthenticateRequest::default().with_auth_bytes(first.into());
         let response = count(|| {
@@ -52,8 +52,8 @@ pub(crate) const ROWS: &[Row] = &[
     }),
 ];
 
-fn forward(scene: &mut Scene<'_>) {
-    let mut line = Line::open(scene, "PLAINTEXT");
+fn forward(scenario: &mut Scenario<'_>) {
+    let mut line = Line::open(scenario, "PLAINTEXT");
     let principal = [b"\0\0\x05User\x0a", ADMIN.as_bytes(), b"\0\0"].concat();
     let envelope = |name| {
         m::EnvelopeRequest::default()
@@ -149,8 +149,8 @@ fn encode<R: protocol::Request>(version: i16, request: &R) -> Bytes {
 }
 
 impl Line {
-    fn open(scene: &Scene<'_>, protocol: &str) -> Self {
-        let (config, mut quorum) = (configuration(protocol), Quorum::start(scene.image, &[]));
+    fn open(scenario: &Scenario<'_>, protocol: &str) -> Self {
+        let (config, mut quorum) = (configuration(protocol), Quorum::start(scenario.image, &[]));
         let settings = Arc::new(quorum.settings.clone());
         let core = Arc::new(Shared {
             published: Mutex::new(Arc::new(quorum.leader().published().clone())),

@@ -27,7 +27,7 @@ use kraftd_network::wire::served_api;
 
 use self::cluster::Sizes;
 use self::quorum::Quorum;
-use self::row::{Part, Row, Scene};
+use self::row::{Part, Row, Scenario};
 
 /// The most that ten times the size may multiply a cost by. Searches take one or two more steps,
 /// and a change of the image copies longer lists of pointers.
@@ -120,14 +120,14 @@ fn play(raised: &[Part], word: &str) -> Result<()> {
     let prepared = rows(word).map(|row| {
         let warm_up = || {
             let (quorum, round) = (Quorum::start(image, &[]), 0);
-            let mut scene = Scene {
+            let mut scenario = Scenario {
                 image,
                 quorum,
                 round,
             };
-            (row.play)(&mut scene);
-            scene.round += 1;
-            scene
+            (row.play)(&mut scenario);
+            scenario.round += 1;
+            scenario
         };
         counter::prepare(warm_up, row.play).context(row.name)
     });

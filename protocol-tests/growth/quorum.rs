@@ -8,7 +8,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, CreateTopicsRequest, TopicName};
 use kraftd_core::controller::brokers::register_controller;
-use kraftd_core::controller::safeguards::CrashSignal;
+use kraftd_core::controller::protections::CrashSignal;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::controller::{self, Context, Reply, Settings};
 use kraftd_core::disk::{Command, Completion, SnapshotChunk, StoredSnapshot};

@@ -33,15 +33,15 @@ impl Part {
 pub(crate) struct Row {
     /// The row of a request begins with the name of its API.
     pub(crate) name: &'static str,
-    /// Calls `count` once. It runs twice on one scene, and the second count is the result: the
+    /// Calls `count` once. It runs twice on one scenario, and the second count is the result: the
     /// first fills what a node fills once.
-    pub(crate) play: fn(&mut Scene<'_>),
+    pub(crate) play: fn(&mut Scenario<'_>),
     /// The cost may be proportional to these, for this reason.
     pub(crate) grows: &'static [Part],
     pub(crate) why: &'static str,
 }
 
-pub(crate) const fn row(name: &'static str, play: fn(&mut Scene<'_>)) -> Row {
+pub(crate) const fn row(name: &'static str, play: fn(&mut Scenario<'_>)) -> Row {
     Row {
         name,
         play,
@@ -56,7 +56,7 @@ impl Row {
     }
 }
 
-pub(crate) struct Scene<'a> {
+pub(crate) struct Scenario<'a> {
     /// The metadata before the first round.
     pub(crate) image: &'a Image,
     pub(crate) quorum: Quorum,
@@ -64,7 +64,7 @@ pub(crate) struct Scene<'a> {
     pub(crate) round: i32,
 }
 
-impl Scene<'_> {
+impl Scenario<'_> {
     /// A name that no earlier round has used.
     pub(crate) fn name(&self) -> String {
         format!("new-{}", self.round)

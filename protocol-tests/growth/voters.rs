@@ -7,66 +7,72 @@ use super::cluster::FIRST_BROKER;
 use super::counter::count;
 use super::quorum::{SNAPSHOT, voter};
 use super::row::Part::Brokers;
-use super::row::{Row, Scene, row};
+use super::row::{Row, Scenario, row};
 
 pub(crate) const ROWS: &[Row] = &[
-    row("Fetch", |scene| {
-        fetch_all(scene);
-        count(|| scene.quorum.fetch(FIRST_BROKER));
+    row("Fetch", |scenario| {
+        fetch_all(scenario);
+        count(|| scenario.quorum.fetch(FIRST_BROKER));
     }),
     row("FetchSnapshot", fetch_snapshot),
-    row("DescribeQuorum", |scene| {
-        fetch_all(scene);
+    row("DescribeQuorum", |scenario| {
+        fetch_all(scenario);
         let request = Request::DescribeQuorum(raft::DescribeQuorumRequest);
-        let response = count(|| scene.quorum.ask_raft(request));
+        let response = count(|| scenario.quorum.ask_raft(request));
         assert!(matches!(response, Response::DescribeQuorum(all) if !all.observers.is_empty()));
     })
     .grows(&[Brokers], "the answer has each broker"),
     row("Vote", vote),
     row("BeginQuorumEpoch", begin_old_epoch),
-    row("EndQuorumEpoch, with the whole failover", |scene| {
-        let before = scene.quorum.leader().raft().epoch();
-        count(|| scene.quorum.fail_over());
-        assert!(scene.quorum.leader().raft().epoch() > before);
+    row("EndQuorumEpoch, with the whole failover", |scenario| {
+        let before = scenario.quorum.leader().raft().epoch();
+        count(|| scenario.quorum.fail_over());
+        assert!(scenario.quorum.leader().raft().epoch() > before);
     })
     .grows(&[Brokers], "each broker gets a session"),
-    row("RemoveRaftVoter", |scene| {
-        let other = follower(scene);
-        count(|| change(scene, removal(&other)));
-        change(scene, addition(other));
+    row("RemoveRaftVoter", |scenario| {
+        let other = follower(scenario);
+        count(|| change(scenario, removal(&other)));
+        change(scenario, addition(other));
     }),
-    row("AddRaftVoter", |scene| {
-        let other = follower(scene);
-        change(scene, removal(&other));
-        count(|| change(scene, addition(other)));
+    row("AddRaftVoter", |scenario| {
+        let other = follower(scenario);
+        change(scenario, removal(&other));
+        count(|| change(scenario, addition(other)));
     }),
     row("UpdateRaftVoter", update_voter),
 ];
 
-fn fetch_all(scene: &mut Scene<'_>) {
-    for id in scene.image.brokers().keys() {
-        scene.quorum.fetch(id.0);
+fn fetch_all(scenario: &mut Scenario<'_>) {
+    for id in scenario.image.brokers().keys() {
+        scenario.quorum.fetch(id.0);
     }
 }
 
-fn follower(scene: &mut Scene<'_>) -> VoterNode {
-    voter(usize::from(scene.quorum.leader().raft().key().id.0 == 0))
+fn follower(scenario: &mut Scenario<'_>) -> VoterNode {
+    voter(usize::from(scenario.quorum.leader().raft().key().id.0 == 0))
 }
 
-fn fetch_snapshot(scene: &mut Scene<'_>) {
+fn fetch_snapshot(scenario: &mut Scenario<'_>) {
     let request = Request::FetchSnapshot(raft::FetchSnapshotRequest {
         cluster_id: None,
         replica: voter(7).key,
-        current_leader_epoch: scene.quorum.leader().raft().epoch().0,
+        current_leader_epoch: scenario.quorum.leader().raft().epoch().0,
         id: SNAPSHOT,
         position: 0,
         max_bytes: 1 << 20,
     });
-    assert_eq!(count(|| scene.quorum.ask_raft(request)).payload_bytes(), 1);
+    assert_eq!(
+        count(|| scenario.quorum.ask_raft(request)).payload_bytes(),
+        1
+    );
 }
 
-fn vote(scene: &mut Scene<'_>) {
-    let (candidate, epoch) = (follower(scene).key, scene.quorum.leader().raft().epoch());
+fn vote(scenario: &mut Scenario<'_>) {
+    let (candidate, epoch) = (
+        follower(scenario).key,
+        scenario.quorum.leader().raft().epoch(),
+    );
     let request = Request::Vote(raft::VoteRequest {
         cluster_id: None,
         voter: None,
@@ -76,20 +82,20 @@ fn vote(scene: &mut Scene<'_>) {
         last_offset: Offset(1),
         pre_vote: true,
     });
-    let response = count(|| scene.quorum.ask_raft(request));
+    let response = count(|| scenario.quorum.ask_raft(request));
     assert!(matches!(response, Response::Vote(vote) if vote.error == RaftError::None));
 }
 
 /// The failover has the requests that succeed.
-fn begin_old_epoch(scene: &mut Scene<'_>) {
+fn begin_old_epoch(scenario: &mut Scenario<'_>) {
     let request = Request::BeginQuorumEpoch(raft::BeginQuorumEpochRequest {
         cluster_id: None,
         voter: None,
-        leader_id: follower(scene).key.id,
+        leader_id: follower(scenario).key.id,
         epoch: SNAPSHOT.epoch,
         endpoints: Vec::new(),
     });
-    let response = count(|| scene.quorum.ask_raft(request));
+    let response = count(|| scenario.quorum.ask_raft(request));
     let fenced = RaftError::Partition(ErrorCode::FencedLeaderEpoch);
     assert!(matches!(response, Response::BeginQuorumEpoch(begun) if begun.error == fenced));
 }
@@ -111,23 +117,23 @@ fn addition(other: VoterNode) -> Request {
     })
 }
 
-fn change(scene: &mut Scene<'_>, request: Request) {
-    match scene.quorum.ask_raft(request) {
+fn change(scenario: &mut Scenario<'_>, request: Request) {
+    match scenario.quorum.ask_raft(request) {
         Response::AddVoter(done) | Response::RemoveVoter(done) if done.error == ErrorCode::None => {
         }
         other => panic!("{other:?}"),
     }
 }
 
-fn update_voter(scene: &mut Scene<'_>) {
-    let other = follower(scene);
+fn update_voter(scenario: &mut Scenario<'_>) {
+    let other = follower(scenario);
     let request = Request::UpdateVoter(raft::UpdateVoterRequest {
         cluster_id: None,
-        current_leader_epoch: scene.quorum.leader().raft().epoch().0,
+        current_leader_epoch: scenario.quorum.leader().raft().epoch().0,
         voter: other.key,
         endpoints: other.endpoints,
         kraft_versions: (0, 1),
     });
-    let response = count(|| scene.quorum.ask_raft(request));
+    let response = count(|| scenario.quorum.ask_raft(request));
     assert!(matches!(response, Response::UpdateVoter(done) if done.error == ErrorCode::None));
 }

@@ -1,5 +1,6 @@
 //! A model broker with one disk. It knows the newest metadata, and acts once in each heartbeat
-//! interval. The simulation's brokers have delays; this one is cheap enough for millions of scenes.
+//! interval. The simulation's brokers have delays; this one is cheap enough for millions of
+//! scenarios.
 
 use std::collections::VecDeque;
 
@@ -7,14 +8,14 @@ use kafka_protocol::messages::{
     self as km, BrokerHeartbeatRequest, alter_partition_request as altered,
     assign_replicas_to_dirs_request as assigned, broker_registration_request as registered,
 };
-use kraftd_core::controller::safeguards::CrashSignal;
+use kraftd_core::controller::protections::CrashSignal;
 use kraftd_core::controller::{Reply, Request};
 use kraftd_core::image::{Image, Partition};
 use kraftd_core::types::{Instant, NodeId, PortState, Uuid};
 
 use crate::controller::Controller;
 use crate::logs::{Messages, Replica, TOPIC, older};
-use crate::scene::Action;
+use crate::scenario::Action;
 
 /// After an error for the whole request, a Java broker repeats its assignments within 10 s.
 const BACKOFF_TICKS: u32 = 5;
@@ -148,7 +149,8 @@ impl Broker {
         });
 
         if is_of_host {
-            // After this heartbeat, the controller has missed none by the next step of the scene.
+            // After this heartbeat, the controller has missed none by the next step of the
+            // scenario.
             self.heartbeat(controller);
         } else {
             controller.observe(CrashSignal::Disconnected(NodeId(self.id)));

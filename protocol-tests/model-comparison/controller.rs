@@ -2,8 +2,8 @@
 
 use std::net::Ipv4Addr;
 
-use kraftd_core::controller::brokers::signs;
-use kraftd_core::controller::safeguards::CrashSignal;
+use kraftd_core::controller::brokers::crash_signals;
+use kraftd_core::controller::protections::CrashSignal;
 use kraftd_core::controller::{
     self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
 };
@@ -59,10 +59,10 @@ impl<'a> Controller<'a> {
 
     /// The standby controller knows the ports and the brokers that fetch, and nothing else.
     pub(crate) fn fail_over(&mut self, seen: &[NodeId]) {
-        let ports = std::mem::take(self.soft.safeguards.port_prober());
+        let ports = std::mem::take(self.soft.protections.port_prober());
         self.soft = SoftState::new(self.settings, &self.image, self.now, 1);
         self.soft
-            .safeguards
+            .protections
             .take_over(ports, seen, self.now.instant);
     }
 
@@ -114,7 +114,9 @@ impl<'a> Controller<'a> {
         };
         self.soft.unfinished_requests.add(Ticket(1), work);
         loop {
-            let step = self.rule(works::step).expect("no other work is left");
+            let step = self
+                .rule(sliced_requests::step)
+                .expect("no other work is left");
             self.append_all(&step.records);
             if let Some(answer) = step.answer {
                 return answer;
@@ -127,7 +129,7 @@ impl<'a> Controller<'a> {
             CrashSignal::Disconnected(broker) => *broker,
             CrashSignal::Probed(probe, _) => probe.broker,
         };
-        let records = self.rule(|view, soft| signs::observe(view, soft, sign));
+        let records = self.rule(|view, soft| crash_signals::observe(view, soft, sign));
         if !records.is_empty() {
             let image = self.image.clone();
             self.early_fencings.push(EarlyFencing { broker, image });
@@ -143,12 +145,12 @@ impl<'a> Controller<'a> {
     }
 
     pub(crate) fn answer_samples(&mut self, ends: impl Fn(&LogQuery) -> LogEnds) {
-        for query in self.soft.safeguards.take_monitor_queries() {
+        for query in self.soft.protections.take_monitor_queries() {
             let answer = LogAnswer {
                 ends: ends(&query),
                 query,
             };
-            self.rule(|view, soft| soft.safeguards.on_answer(view, &answer));
+            self.rule(|view, soft| soft.protections.on_answer(view, &answer));
         }
     }
 
@@ -161,15 +163,15 @@ impl<'a> Controller<'a> {
     ) {
         let end = self.now.instant.plus_ms(ms);
         loop {
-            while let Some(mut probe) = self.soft.safeguards.port_prober().outgoing_probes.pop() {
+            while let Some(mut probe) = self.soft.protections.port_prober().outgoing_probes.pop() {
                 let state = port(probe.broker.0);
                 probe.address = Some(Ipv4Addr::LOCALHOST.into());
                 self.observe(CrashSignal::Probed(probe, state));
             }
-            for query in self.soft.safeguards.take_comparison_queries() {
+            for query in self.soft.protections.take_comparison_queries() {
                 if let Some(ends) = ends(&query) {
                     let answer = LogAnswer { query, ends };
-                    self.rule(|view, soft| soft.safeguards.on_answer(view, &answer));
+                    self.rule(|view, soft| soft.protections.on_answer(view, &answer));
                 }
             }
             let due = periodic::next_due(&self.soft);

@@ -1,5 +1,5 @@
-//! Compares the outcomes of a scene. A worse one needs a cause: a rule of kraftd without which the
-//! harm disappears, in the situation that `docs/protection-rules.md` lists for that rule.
+//! Compares the outcomes of a scenario. A worse one needs a cause: a rule of kraftd without which
+//! the harm disappears, in the situation that `docs/protection-rules.md` lists for that rule.
 
 use kraftd_core::controller::Settings;
 use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, PROTECTIONS, TRUSTED_DISKS};
@@ -7,7 +7,7 @@ use kraftd_core::keys::{COMPARE_MS, CRASH_DETECTION, PROTECTIONS, TRUSTED_DISKS}
 use crate::controller::settings;
 use crate::logs::Messages;
 use crate::play::{Fate, Outcome, Stage};
-use crate::scene::{Action, Step};
+use crate::scenario::{Action, Step};
 
 /// An outage that is longer by more heartbeat intervals is noticeable.
 const TOLERATED_TICKS: usize = 1;
@@ -32,7 +32,7 @@ pub(crate) enum Harm {
     /// Only producers with `acks=1` had an acknowledgement.
     LostAppends,
     LostMessages,
-    // The laws without an exception.
+    // The invariants without an exception.
     UnprovenOverruling,
     OvertakenHost,
     ErasedByElection,
@@ -107,19 +107,19 @@ pub(crate) struct Cost {
     pub erased: usize,
     /// Heartbeat intervals without a leader, in partitions that get one under both controllers.
     pub outage: usize,
-    /// Scenes in which it has lost an `acks=all` message that both controllers have acknowledged,
-    /// and that the other has kept.
-    pub scenes_with_lost_messages: usize,
+    /// Scenarios in which it has lost an `acks=all` message that both controllers have
+    /// acknowledged, and that the other has kept.
+    pub scenarios_with_lost_messages: usize,
     /// Those of them without a rare action, such as a hole or segments that were deleted by hand.
-    pub usual_scenes_with_lost_messages: usize,
-    /// Scenes in which it has lost such a message with `acks=1`.
-    pub scenes_with_lost_appends: usize,
-    /// Scenes in which it has lost an `acks=all` message that the other has not acknowledged.
-    pub scenes_with_lost_extra_writes: usize,
+    pub usual_scenarios_with_lost_messages: usize,
+    /// Scenarios in which it has lost such a message with `acks=1`.
+    pub scenarios_with_lost_appends: usize,
+    /// Scenarios in which it has lost an `acks=all` message that the other has not acknowledged.
+    pub scenarios_with_lost_extra_writes: usize,
 }
 
 impl Cost {
-    fn of_scene(steps: &[Step], own: &Outcome, other: &Outcome) -> Self {
+    fn of_scenario(steps: &[Step], own: &Outcome, other: &Outcome) -> Self {
         let mut cost = Self::default();
         for (own, other) in own.partitions.iter().zip(&other.partitions) {
             cost.erased += own.erased().count_ones() as usize;
@@ -128,13 +128,13 @@ impl Cost {
             let lost_messages = own.lacks(other, own.acknowledged & other.acknowledged);
             let lost_appends = own.lacks(other, own.appended & other.appended);
             let lost_extra_writes = own.erased() & !other.acknowledged;
-            cost.scenes_with_lost_messages |= usize::from(lost_messages != 0);
-            cost.scenes_with_lost_appends |= usize::from(lost_appends != 0);
-            cost.scenes_with_lost_extra_writes |= usize::from(lost_extra_writes != 0);
+            cost.scenarios_with_lost_messages |= usize::from(lost_messages != 0);
+            cost.scenarios_with_lost_appends |= usize::from(lost_appends != 0);
+            cost.scenarios_with_lost_extra_writes |= usize::from(lost_extra_writes != 0);
         }
 
         if !steps.iter().any(|step| step.action.is_rare()) {
-            cost.usual_scenes_with_lost_messages = cost.scenes_with_lost_messages;
+            cost.usual_scenarios_with_lost_messages = cost.scenarios_with_lost_messages;
         }
         cost
     }
@@ -151,10 +151,10 @@ impl Costs {
         for (sum, more) in [(&mut self.kraftd, more.kraftd), (&mut self.java, more.java)] {
             sum.erased += more.erased;
             sum.outage += more.outage;
-            sum.scenes_with_lost_messages += more.scenes_with_lost_messages;
-            sum.usual_scenes_with_lost_messages += more.usual_scenes_with_lost_messages;
-            sum.scenes_with_lost_appends += more.scenes_with_lost_appends;
-            sum.scenes_with_lost_extra_writes += more.scenes_with_lost_extra_writes;
+            sum.scenarios_with_lost_messages += more.scenarios_with_lost_messages;
+            sum.usual_scenarios_with_lost_messages += more.usual_scenarios_with_lost_messages;
+            sum.scenarios_with_lost_appends += more.scenarios_with_lost_appends;
+            sum.scenarios_with_lost_extra_writes += more.scenarios_with_lost_extra_writes;
         }
     }
 }
@@ -268,7 +268,7 @@ pub(crate) struct Judge {
     partial: Vec<Settings>,
 }
 
-/// One partition of a scene.
+/// One partition of a scenario.
 struct Case<'a> {
     stage: &'a Stage,
     steps: &'a [Step],
@@ -307,15 +307,15 @@ impl Judge {
         self.weigh(stage, steps, &mut Costs::default())
     }
 
-    /// A scene is worse if one partition is worse in one respect.
+    /// A scenario is worse if one partition is worse in one respect.
     pub(crate) fn weigh(&self, stage: &Stage, steps: &[Step], costs: &mut Costs) -> Verdict {
         let (ours, java) = (
             stage.play(&self.kraftd, steps),
             stage.play(&self.java, steps),
         );
         costs.add(Costs {
-            kraftd: Cost::of_scene(steps, &ours, &java),
-            java: Cost::of_scene(steps, &java, &ours),
+            kraftd: Cost::of_scenario(steps, &ours, &java),
+            java: Cost::of_scenario(steps, &java, &ours),
         });
 
         let pairs = ours.partitions.iter().zip(&java.partitions).enumerate();

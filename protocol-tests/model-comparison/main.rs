@@ -1,10 +1,10 @@
-//! Twins with model brokers: plays each scene under kraftd's defaults and under Java's rules, and
-//! compares what users get. A worse outcome needs a row in `docs/protection-rules.md`. The laws in
-//! `overrulings.rs` and `overtakings.rs` have no exception.
+//! Twins with model brokers: plays each scenario under kraftd's defaults and under Java's rules,
+//! and compares what users get. A worse outcome needs a row in `docs/protection-rules.md`. The
+//! invariants in `overrulings.rs` and `overtakings.rs` have no exception.
 //!
 //! ```text
-//! cargo test --test model-twins                  all scenes of 2 steps, and some longer ones
-//! TWIN_STEPS=4 cargo test --test model-twins     all scenes of up to 4 steps
+//! cargo test --test model-comparison                  all scenarios of 2 steps, and some more
+//! COMPARISON_STEPS=4 cargo test --test model-comparison     all scenarios of up to 4 steps
 //! ```
 
 mod answers;
@@ -17,7 +17,7 @@ mod operator;
 mod overrulings;
 mod overtakings;
 mod play;
-mod scene;
+mod scenario;
 mod sick;
 mod traps;
 #[path = "../harness/true_log.rs"]
@@ -29,21 +29,21 @@ use std::{iter, thread};
 
 use judge::{Costs, Exception, Judge, Verdict};
 use play::Stage;
-use scene::{Action, Step, Variant};
+use scenario::{Action, Step, Variant};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Without `TWIN_STEPS`, one in so many scenes of each length is played.
+/// Without `COMPARISON_STEPS`, one in so many scenarios of each length is played.
 const STRIDES: [usize; 5] = [1, 1, 37, 907, 24_001];
 
-/// The scenes with one verdict.
+/// The scenarios with one verdict.
 struct Group {
     count: usize,
     /// Those without a rare action.
     usual: usize,
     costs: Costs,
-    /// Of the shortest scene.
+    /// Of the shortest scenario.
     variant: Variant,
     steps: Vec<Step>,
 }
@@ -61,7 +61,7 @@ fn add(tally: &mut Tally, verdict: Verdict, mut new: Group) {
     tally.insert(verdict, new);
 }
 
-/// `phase` gives each variant another part of the scenes.
+/// `phase` gives each variant another part of the scenarios.
 fn play_all(
     judge: &Judge,
     variant: Variant,
@@ -71,7 +71,7 @@ fn play_all(
 ) -> Tally {
     let stage = Stage::new(variant, &judge.java);
     let (mut tally, mut counts) = (Tally::new(), vec![phase; strides.len()]);
-    variant.scenes(
+    variant.scenarios(
         &mut start.to_vec(),
         start.len() + strides.len(),
         &mut |steps| {
@@ -98,7 +98,7 @@ fn play_all(
     tally
 }
 
-/// Plays the scenes that continue `start`.
+/// Plays the scenarios that continue `start`.
 fn play_variants(
     judge: &Judge,
     variants: impl Iterator<Item = Variant>,
@@ -140,7 +140,7 @@ fn print(judge: &Judge, tally: &Tally) {
         String::from_iter(numbers.map(|number| format!("{number:>9}")))
     };
     let mut lines = vec![
-        "      scenes         lost messages    outage intervals".to_owned(),
+        "      scenarios         lost messages    outage intervals".to_owned(),
         "      all    usual   kraftd     Java   kraftd     Java".to_owned(),
     ];
     let (mut count, mut usual, mut costs) = (0, 0, Costs::default());
@@ -170,33 +170,33 @@ fn print(judge: &Judge, tally: &Tally) {
 fn loss_table(Costs { kraftd, java }: Costs) -> [String; 5] {
     let row = |kraftd: usize, java: usize, what: &str| format!("{kraftd:>9}{java:>9} {what}");
     [
-        "   kraftd     Java scenes in which this controller loses".to_owned(),
+        "   kraftd     Java scenarios in which this controller loses".to_owned(),
         row(
-            kraftd.scenes_with_lost_messages,
-            java.scenes_with_lost_messages,
+            kraftd.scenarios_with_lost_messages,
+            java.scenarios_with_lost_messages,
             "an acks=all message that both have acknowledged, and that the other keeps",
         ),
         row(
-            kraftd.usual_scenes_with_lost_messages,
-            java.usual_scenes_with_lost_messages,
+            kraftd.usual_scenarios_with_lost_messages,
+            java.usual_scenarios_with_lost_messages,
             "such a message without a rare action",
         ),
         row(
-            kraftd.scenes_with_lost_appends,
-            java.scenes_with_lost_appends,
+            kraftd.scenarios_with_lost_appends,
+            java.scenarios_with_lost_appends,
             "an acks=1 message that both have acknowledged, and that the other keeps",
         ),
         row(
-            kraftd.scenes_with_lost_extra_writes,
-            java.scenes_with_lost_extra_writes,
+            kraftd.scenarios_with_lost_extra_writes,
+            java.scenarios_with_lost_extra_writes,
             "an acks=all message that the other has not acknowledged",
         ),
     ]
 }
 
-/// Only long scenes compare three replicas, so these begin with all brokers down.
+/// Only long scenarios compare three replicas, so these begin with all brokers down.
 fn play_after_power_cut(judge: &Judge) -> Tally {
-    let strides = match std::env::var("TWIN_STEPS") {
+    let strides = match std::env::var("COMPARISON_STEPS") {
         Ok(_) => [1, 3, 31, 307],
         Err(_) => [7, 211, 3_001, 60_013],
     };
@@ -211,7 +211,7 @@ fn play_after_power_cut(judge: &Judge) -> Tally {
 
 #[test]
 fn kraftd_is_worse_than_java_only_in_the_listed_exceptions() {
-    let steps = std::env::var("TWIN_STEPS").map(|it| it.parse().expect("a number of steps"));
+    let steps = std::env::var("COMPARISON_STEPS").map(|it| it.parse().expect("a number of steps"));
     let strides = &steps.map_or_else(|_| STRIDES.to_vec(), |steps| vec![1; steps]);
     let judge = Judge::new();
     let mut tally = play_variants(&judge, Variant::all(), &[], strides);
@@ -225,7 +225,7 @@ fn kraftd_is_worse_than_java_only_in_the_listed_exceptions() {
         let occurs = tally
             .keys()
             .any(|it| matches!(it, Verdict::Excepted(_, it) if *it == exception));
-        // `traps` has a scene for each of the rare ones.
+        // `traps` has a scenario for each of the rare ones.
         let is_rare = exception >= Exception::FailureDuringWait;
         assert!(occurs || is_rare, "{exception:?} no longer occurs");
         assert!(

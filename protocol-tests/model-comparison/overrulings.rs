@@ -1,4 +1,4 @@
-//! Two laws without an exception:
+//! Two invariants without an exception:
 //!
 //! * Another replica than Kafka's choice leads only if the proof holds for the true logs.
 //! * No election erases a message that Kafka's election would keep in the same state.

@@ -1,6 +1,6 @@
-//! A law without an exception: an early fencing never overtakes the fencing of a host that has died
-//! before the crash. That host may have lost its page cache, and would become the last leader in
-//! place of the crashed broker, whose log is intact.
+//! An invariant without an exception: an early fencing never overtakes the fencing of a host that
+//! has died before the crash. That host may have lost its page cache, and would become the last
+//! leader in place of the crashed broker, whose log is intact.
 
 use kraftd_core::types::NodeId;
 

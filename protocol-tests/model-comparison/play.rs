@@ -1,4 +1,4 @@
-//! Plays one scene under one controller: replication, writes, and what the users got.
+//! Plays one scenario under one controller: replication, writes, and what the users got.
 
 use kraftd_core::controller::Settings;
 use kraftd_core::image::{FoundPartition, Image, Partition, configs};
@@ -14,7 +14,7 @@ use crate::controller::Controller;
 use crate::fencings::{Fencings, MINUTE_TICKS};
 use crate::logs::{History, Messages, Replica, TOPIC, older};
 use crate::overtakings::overtakes_dead_host;
-use crate::scene::{Action, Step, Variant};
+use crate::scenario::{Action, Step, Variant};
 
 /// So many heartbeat intervals are longer than a session.
 const SESSION_TICKS: usize = 6;

@@ -1,4 +1,4 @@
-//! What a scene consists of, and the list of all scenes.
+//! What a scenario consists of, and the list of all scenarios.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ pub(crate) enum Action {
     StartOnCopiedDisk,
     /// Of the controller.
     Failover,
-    // A scene has at most one of the following actions.
+    // A scenario has at most one of the following actions.
     /// Retention has deleted all messages, and so the last epoch.
     StartAfterRetention,
     /// The operator has deleted all segments but the last one.
@@ -130,9 +130,14 @@ impl Variant {
         })
     }
 
-    /// Visits each scene that continues `steps` and has at most `max` steps. Each broker is the
+    /// Visits each scenario that continues `steps` and has at most `max` steps. Each broker is the
     /// first replica of one partition, so brokers are numbered in the order of their first step.
-    pub(crate) fn scenes(self, steps: &mut Vec<Step>, max: usize, visit: &mut impl FnMut(&[Step])) {
+    pub(crate) fn scenarios(
+        self,
+        steps: &mut Vec<Step>,
+        max: usize,
+        visit: &mut impl FnMut(&[Step]),
+    ) {
         let has_rare = steps.iter().any(|step| step.action.is_rare());
         let has_new_disk = steps.iter().any(|step| step.action.replaces_disk());
         let has_dead_host = steps.iter().any(|step| step.action == Action::LosePower);
@@ -150,8 +155,8 @@ impl Variant {
                 0 => [&[Action::Failover][..], &RARE_OPERATIONS],
                 _ => last.map_or(Action::Start, |it| it.action).successors(),
             };
-            // To limit the number of scenes, a rare action meets no second one, no new disk and no
-            // dead host. With `Silence`, it still meets a failure that nobody has noticed.
+            // To limit the number of scenarios, a rare action meets no second one, no new disk and
+            // no dead host. With `Silence`, it still meets a failure that nobody has noticed.
             let excludes_rare = |next: &Action| next.replaces_disk() || *next == Action::LosePower;
             let usual = usual
                 .iter()
@@ -165,7 +170,7 @@ impl Variant {
                         action,
                         broker,
                     });
-                    self.scenes(steps, max, visit);
+                    self.scenarios(steps, max, visit);
                     steps.pop();
                 }
             }

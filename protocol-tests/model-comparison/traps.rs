@@ -1,12 +1,12 @@
-//! Scenes in which a careless comparison of the logs elects the wrong replica.
+//! Scenarios in which a careless comparison of the logs elects the wrong replica.
 
 use kraftd_core::keys::CRASH_DETECTION;
 
 use crate::fencings::MINUTE_TICKS;
 use crate::judge::{Exception, Harm, Judge, Verdict};
 use crate::play::{COMPARE_TICKS, Fate, Stage};
-use crate::scene::Action::{self, *};
-use crate::scene::{Step, Variant};
+use crate::scenario::Action::{self, *};
+use crate::scenario::{Step, Variant};
 
 /// A step that lets a session pass.
 const LATER: (Action, i32) = (Failover, -1);
@@ -115,13 +115,13 @@ fn intact_replica_wins_in_each_order_of_the_boots() {
         [short, last_leader, intact],
         [short, intact, last_leader],
     ] {
-        let scene = [&power_cut[..], &[first, LATER, second, LATER, third]].concat();
+        let scenario = [&power_cut[..], &[first, LATER, second, LATER, third]].concat();
         for min_isr in [1, 2] {
-            for (ours, java, _) in fates_with(3, min_isr, false, &scene) {
+            for (ours, java, _) in fates_with(3, min_isr, false, &scenario) {
                 assert_eq!(
                     (ours.kept & 0b11, java.kept & 0b11),
                     (0b11, 0b01),
-                    "{scene:?}"
+                    "{scenario:?}"
                 );
             }
         }
@@ -130,15 +130,15 @@ fn intact_replica_wins_in_each_order_of_the_boots() {
 
 #[test]
 fn host_that_stays_dead_after_a_power_cut_costs_a_minute() {
-    let scene = [(Silence, 2), (Crash, 1), LATER, (Start, 1)];
-    for (ours, java, verdict) in fates(2, false, &scene) {
+    let scenario = [(Silence, 2), (Crash, 1), LATER, (Start, 1)];
+    for (ours, java, verdict) in fates(2, false, &scenario) {
         assert_eq!(ours.outage - java.outage, MINUTE_TICKS);
         assert_eq!(
             verdict,
             Verdict::Excepted(Harm::LaterLeader, Exception::LateHost)
         );
     }
-    for (ours, java, _) in fates(2, true, &scene) {
+    for (ours, java, _) in fates(2, true, &scenario) {
         assert_eq!(ours.outage, java.outage);
     }
 }
@@ -146,7 +146,7 @@ fn host_that_stays_dead_after_a_power_cut_costs_a_minute() {
 /// Broker 1 has the higher end offset, but only broker 2 has the second message.
 #[test]
 fn replica_with_a_hole_does_not_replace_an_intact_one() {
-    let scene = [
+    let scenario = [
         (Stop, 2),
         LATER,
         (Crash, 1),
@@ -154,7 +154,7 @@ fn replica_with_a_hole_does_not_replace_an_intact_one() {
         (Start, 2),
         (StartWithHole, 1),
     ];
-    for (ours, java, _) in fates(2, true, &scene) {
+    for (ours, java, _) in fates(2, true, &scenario) {
         assert_eq!((ours.rescuer, ours.kept), (None, java.kept));
     }
 }
@@ -174,11 +174,11 @@ fn old_hole_escapes_both_checks() {
 fn rescue_can_change_the_unclean_election_of_another_partition() {
     let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
     let rescue = [(StartCold, 1), (StartWithoutTail, 2), LATER];
-    let scene = [&power_cut[..], &rescue, &[(Silence, 1), (Stop, 2)]].concat();
+    let scenario = [&power_cut[..], &rescue, &[(Silence, 1), (Stop, 2)]].concat();
     let is_side_effect = |(ours, java, verdict): &(Fate, Fate, Verdict)| {
         ours.rescuer.is_none() && ours.kept != java.kept && matches!(verdict, Verdict::Excepted(..))
     };
-    let fates = fates(3, true, &scene);
+    let fates = fates(3, true, &scenario);
     assert!(fates.iter().any(is_side_effect), "{fates:?}");
 }
 
@@ -191,8 +191,8 @@ fn messages_that_a_second_unclean_election_brings_back_are_a_listed_exception() 
         (StartWithoutTail, 1),
         (StartOnCopiedDisk, 3),
     ];
-    let scene = [&power_cut[..], &starts, &[(Silence, 1)]].concat();
-    let [(.., verdict), _] = fates_with(3, 2, true, &scene);
+    let scenario = [&power_cut[..], &starts, &[(Silence, 1)]].concat();
+    let [(.., verdict), _] = fates_with(3, 2, true, &scenario);
     assert_eq!(
         verdict,
         Verdict::Excepted(Harm::LostAppends, Exception::ReturnOfDroppedMessages)
@@ -203,8 +203,8 @@ fn messages_that_a_second_unclean_election_brings_back_are_a_listed_exception() 
 fn election_survives_a_change_during_its_wait_and_a_failover() {
     for change in [ChangeMinIsr, DisableElr] {
         let power_cut = [(Silence, 2), (Crash, 1), LATER, (Start, 1)];
-        let scene = [&power_cut[..], &[LATER, (change, 0), (Failover, 0)]].concat();
-        for (ours, java, _) in fates(2, false, &scene) {
+        let scenario = [&power_cut[..], &[LATER, (change, 0), (Failover, 0)]].concat();
+        for (ours, java, _) in fates(2, false, &scenario) {
             assert!(ours.has_leader && java.has_leader, "{change:?}");
             assert_eq!(ours.unproven, 0, "{change:?}");
         }
@@ -215,8 +215,8 @@ fn election_survives_a_change_during_its_wait_and_a_failover() {
 #[test]
 fn unclean_election_keeps_the_old_messages_of_the_choice() {
     let outage = [(Stop, 1), LATER, (Stop, 2), LATER, (Silence, 3), LATER];
-    let scene = [&outage[..], &[(Start, 1), (StartTrimmed, 2)]].concat();
-    for (ours, java, verdict) in fates(3, true, &scene) {
+    let scenario = [&outage[..], &[(Start, 1), (StartTrimmed, 2)]].concat();
+    for (ours, java, verdict) in fates(3, true, &scenario) {
         assert_eq!((ours.kept, ours.rescuer), (java.kept, None));
         assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
     }
@@ -226,8 +226,8 @@ fn unclean_election_keeps_the_old_messages_of_the_choice() {
 #[test]
 fn crashed_broker_is_not_fenced_before_a_host_that_died_earlier() {
     let outage = [(LosePower, 1), (Crash, 2), (Stop, 3), LATER];
-    let scene = [&outage[..], &[(StartWithoutTail, 1)]].concat();
-    for (ours, java, verdict) in fates(3, false, &scene) {
+    let scenario = [&outage[..], &[(StartWithoutTail, 1)]].concat();
+    for (ours, java, verdict) in fates(3, false, &scenario) {
         assert_eq!((ours.kept, ours.leaders), (java.kept, java.leaders));
         assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
     }
@@ -237,8 +237,8 @@ fn crashed_broker_is_not_fenced_before_a_host_that_died_earlier() {
 #[test]
 fn early_fencing_after_a_reboot_is_a_listed_exception() {
     let reboot = [(LosePower, 1), (StartWithoutTail, 1), (Failover, 0)];
-    let scene = [&reboot[..], &[(Silence, 2), LATER, (Silence, 1)]].concat();
-    let [_, (.., verdict)] = fates_with(3, 2, false, &scene);
+    let scenario = [&reboot[..], &[(Silence, 2), LATER, (Silence, 1)]].concat();
+    let [_, (.., verdict)] = fates_with(3, 2, false, &scenario);
     assert_eq!(
         verdict,
         Verdict::Excepted(Harm::LaterLeader, Exception::EarlierFencing)
@@ -248,7 +248,7 @@ fn early_fencing_after_a_reboot_is_a_listed_exception() {
 /// Broker 2 has the newest leader epoch, but none of its records.
 #[test]
 fn only_an_epoch_with_a_record_counts() {
-    let scene = [
+    let scenario = [
         (Stop, 1),
         LATER,
         (Crash, 2),
@@ -256,14 +256,14 @@ fn only_an_epoch_with_a_record_counts() {
         (Start, 1),
         (StartWithoutTail, 2),
     ];
-    for (ours, ..) in fates(2, false, &scene) {
+    for (ours, ..) in fates(2, false, &scenario) {
         assert_eq!((ours.leaders, ours.kept & 0b11), (121, 0b11));
     }
 }
 
 #[test]
 fn log_without_an_epoch_is_not_the_worst() {
-    let scene = [
+    let scenario = [
         (Stop, 2),
         LATER,
         (Crash, 1),
@@ -271,7 +271,7 @@ fn log_without_an_epoch_is_not_the_worst() {
         (Start, 2),
         (StartAfterRetention, 1),
     ];
-    for (ours, ..) in fates(2, false, &scene) {
+    for (ours, ..) in fates(2, false, &scenario) {
         assert_eq!((ours.leaders, ours.dropped), (11, 0));
     }
 }
@@ -279,7 +279,7 @@ fn log_without_an_epoch_is_not_the_worst() {
 /// Broker 1 is the first replica. As the choice, it would lead at the deadline without an answer.
 #[test]
 fn broker_that_starts_during_the_wait_does_not_become_the_choice() {
-    let scene = [
+    let scenario = [
         (Stop, 1),
         LATER,
         (Stop, 2),
@@ -289,14 +289,14 @@ fn broker_that_starts_during_the_wait_does_not_become_the_choice() {
         (Start, 2),
         (StartMute, 1),
     ];
-    for (ours, java, _) in fates(3, true, &scene) {
+    for (ours, java, _) in fates(3, true, &scenario) {
         assert_eq!((ours.leaders, java.leaders), (1232, 1232));
     }
 }
 
 #[test]
 fn dead_broker_delays_no_election() {
-    let scene = [
+    let scenario = [
         (Stop, 3),
         (Stop, 2),
         LATER,
@@ -307,7 +307,7 @@ fn dead_broker_delays_no_election() {
         LATER,
         (Failover, 0),
     ];
-    for (ours, java, _) in fates(3, false, &scene) {
+    for (ours, java, _) in fates(3, false, &scenario) {
         assert_eq!((ours.compared, ours.leaders), (0, java.leaders));
     }
 }
@@ -315,7 +315,7 @@ fn dead_broker_delays_no_election() {
 #[test]
 fn log_of_another_broker_or_without_its_start_is_no_evidence() {
     for other in [StartAtOtherAddress, StartTrimmed, StartWithoutEpochs] {
-        let scene = [
+        let scenario = [
             (Stop, 2),
             LATER,
             (Crash, 1),
@@ -323,7 +323,7 @@ fn log_of_another_broker_or_without_its_start_is_no_evidence() {
             (other, 2),
             (StartWithoutTail, 1),
         ];
-        for (ours, java, _) in fates(2, false, &scene) {
+        for (ours, java, _) in fates(2, false, &scenario) {
             assert_eq!(
                 (ours.leaders, ours.erased()),
                 (java.leaders, java.erased()),
@@ -340,8 +340,8 @@ fn broker_that_never_answers_delays_an_election_by_at_most_its_minute() {
         (Start, StartMute),
         (StartMute, StartMute),
     ] {
-        let scene = [(Stop, 2), LATER, (Crash, 1), LATER, (other, 2), (choice, 1)];
-        for (ours, java, _) in fates(2, false, &scene) {
+        let scenario = [(Stop, 2), LATER, (Crash, 1), LATER, (other, 2), (choice, 1)];
+        for (ours, java, _) in fates(2, false, &scenario) {
             assert_eq!((ours.leaders, ours.has_leader), (11, true));
             assert!((COMPARE_TICKS..=MINUTE_TICKS).contains(&(ours.outage - java.outage)));
         }
@@ -351,8 +351,8 @@ fn broker_that_never_answers_delays_an_election_by_at_most_its_minute() {
 #[test]
 fn copied_disk_leads_without_a_key_and_an_empty_one_does_not() {
     for (start, leads) in [(StartOnCopiedDisk, true), (StartOnEmptyDisk, false)] {
-        let scene = [(Stop, 2), LATER, (Stop, 1), LATER, (Start, 2), (start, 1)];
-        for (ours, ..) in fates(2, false, &scene) {
+        let scenario = [(Stop, 2), LATER, (Stop, 1), LATER, (Start, 2), (start, 1)];
+        for (ours, ..) in fates(2, false, &scenario) {
             assert_eq!((ours.has_leader, ours.dropped), (leads, 0));
         }
     }
@@ -364,8 +364,8 @@ fn copied_disk_leads_without_a_key_and_an_empty_one_does_not() {
 fn loss_of_another_disk_during_a_hold_is_a_listed_exception() {
     let power_cut = [(Crash, 1), LATER, (Crash, 2), (Crash, 3)];
     let hold = [(StartOnEmptyDisk, 3), (Start, 2), LATER];
-    let scene = [&power_cut[..], &hold, &[(Stop, 2), (StartOnEmptyDisk, 2)]].concat();
-    let [(.., verdict), _] = fates_with(3, 2, false, &scene);
+    let scenario = [&power_cut[..], &hold, &[(Stop, 2), (StartOnEmptyDisk, 2)]].concat();
+    let [(.., verdict), _] = fates_with(3, 2, false, &scenario);
     assert_eq!(
         verdict,
         Verdict::Excepted(Harm::LostMessages, Exception::FailureDuringHold)
@@ -375,7 +375,7 @@ fn loss_of_another_disk_during_a_hold_is_a_listed_exception() {
 /// Under Java, broker 2 has caught up before broker 1 dies again.
 #[test]
 fn second_failure_during_the_wait_is_a_listed_exception() {
-    let scene = [
+    let scenario = [
         (Stop, 2),
         LATER,
         (Crash, 1),
@@ -385,13 +385,13 @@ fn second_failure_during_the_wait_is_a_listed_exception() {
         (Silence, 1),
     ];
     let verdict = Verdict::Excepted(Harm::NoLeader, Exception::FailureDuringWait);
-    assert_eq!(fates(2, false, &scene)[0].2, verdict);
+    assert_eq!(fates(2, false, &scenario)[0].2, verdict);
 }
 
 /// A Java that fences sooner loses the same message. The wait for a proof by broker 1 costs time.
 #[test]
 fn earlier_fencing_and_a_wait_are_two_listed_exceptions() {
-    let scene = [
+    let scenario = [
         (Crash, 1),
         LATER,
         (Crash, 2),
@@ -401,7 +401,7 @@ fn earlier_fencing_and_a_wait_are_two_listed_exceptions() {
         (StartWithoutTail, 3),
         (StartWithoutEpochs, 1),
     ];
-    let [_, (ours, java, verdict)] = fates_with_early_fencing(2, &scene);
+    let [_, (ours, java, verdict)] = fates_with_early_fencing(2, &scenario);
     assert_eq!((ours.kept & 0b11, java.kept & 0b11), (0b01, 0b11));
     assert!(matches!(verdict, Verdict::Excepted(Harm::LostMessages, _)));
 }
@@ -409,7 +409,7 @@ fn earlier_fencing_and_a_wait_are_two_listed_exceptions() {
 /// The empty broker 2 has led and taken a message. Either history now loses the other's messages.
 #[test]
 fn two_committed_histories_leave_the_choice_to_kafka() {
-    let scene = [
+    let scenario = [
         (Stop, 1),
         (Stop, 2),
         LATER,
@@ -417,7 +417,7 @@ fn two_committed_histories_leave_the_choice_to_kafka() {
         LATER,
         (Stop, 2),
     ];
-    for (ours, java, _) in fates(2, true, &scene) {
+    for (ours, java, _) in fates(2, true, &scenario) {
         assert_eq!((ours.kept, ours.rescuer), (java.kept, None));
     }
 }
@@ -425,8 +425,8 @@ fn two_committed_histories_leave_the_choice_to_kafka() {
 /// Broker 2 has messages of `acks=1`, and is ready before the eligible broker 1.
 #[test]
 fn eligible_replica_that_returns_during_the_wait_needs_a_proof() {
-    let scene = [(Stop, 1), (Crash, 2), LATER, (StartSlowly, 1)];
-    for (ours, java, _) in fates_with(2, 2, true, &scene) {
+    let scenario = [(Stop, 1), (Crash, 2), LATER, (StartSlowly, 1)];
+    for (ours, java, _) in fates_with(2, 2, true, &scenario) {
         assert_eq!((ours.kept, ours.leaders), (java.kept, java.leaders));
     }
 }
@@ -434,14 +434,14 @@ fn eligible_replica_that_returns_during_the_wait_needs_a_proof() {
 /// The hold on broker 2 ends when no replica has its old disk. Broker 1 then has all messages.
 #[test]
 fn empty_disk_waits_for_a_copied_one() {
-    let scene = [
+    let scenario = [
         (Crash, 1),
         (Crash, 2),
         (StartOnEmptyDisk, 2),
         LATER,
         (StartOnCopiedDisk, 1),
     ];
-    let [_, (ours, _, verdict)] = fates_with(2, 2, false, &scene);
+    let [_, (ours, _, verdict)] = fates_with(2, 2, false, &scenario);
     assert!(
         ours.kept & 0b11 == 0b11 && !matches!(verdict, Verdict::Worse(_)),
         "{ours:?}"
@@ -458,7 +458,7 @@ fn replica_in_sync_needs_a_proof_also_when_it_reports_its_directory() {
         allows_unclean: true,
         has_directory_ids: false,
     };
-    let scene = [
+    let scenario = [
         (Crash, 1),
         LATER,
         (Crash, 2),
@@ -468,7 +468,7 @@ fn replica_in_sync_needs_a_proof_also_when_it_reports_its_directory() {
         (Stop, 2),
     ];
     let judge = Judge::new();
-    let verdict = judge.verdict(&Stage::new(variant, &judge.java), &steps(&scene));
+    let verdict = judge.verdict(&Stage::new(variant, &judge.java), &steps(&scenario));
     assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
 }
 
@@ -492,11 +492,11 @@ fn choice_that_hangs_before_the_wait_is_a_listed_exception() {
 /// Java acknowledges nothing while the crashed broker 1 counts as in sync.
 #[test]
 fn unclean_election_loses_further_writes_only_with_the_key() {
-    let scene = [(Crash, 1), (Crash, 2), (Crash, 3), LATER, (Start, 1)];
-    for (ours, java, _) in fates_with(3, 2, true, &scene) {
+    let scenario = [(Crash, 1), (Crash, 2), (Crash, 3), LATER, (Start, 1)];
+    for (ours, java, _) in fates_with(3, 2, true, &scenario) {
         assert_eq!((ours.erased(), java.erased()), (0, 0));
     }
-    for (ours, java, verdict) in fates_with_early_fencing(2, &scene) {
+    for (ours, java, verdict) in fates_with_early_fencing(2, &scenario) {
         assert_eq!((ours.erased().count_ones(), java.erased()), (1, 0));
         assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
     }
@@ -527,7 +527,7 @@ fn last_leader_that_returns_during_the_wait_is_a_listed_exception() {
 /// With an early fencing, Java loses these messages too, but it holds no new disk back.
 #[test]
 fn early_fencing_and_a_hold_are_two_listed_exceptions() {
-    let scene = [
+    let scenario = [
         (Crash, 1),
         LATER,
         (Crash, 2),
@@ -540,7 +540,7 @@ fn early_fencing_and_a_hold_are_two_listed_exceptions() {
         (StartOnCopiedDisk, 1),
     ];
     let judge = Judge::with(&[(CRASH_DETECTION, "true")]);
-    let [_, (.., verdict)] = fates_by(&judge, 3, 1, false, &scene);
+    let [_, (.., verdict)] = fates_by(&judge, 3, 1, false, &scenario);
     assert!(matches!(verdict, Verdict::Excepted(..)), "{verdict:?}");
 }
 
@@ -548,18 +548,18 @@ fn early_fencing_and_a_hold_are_two_listed_exceptions() {
 #[test]
 fn one_replica_acknowledges_alone_after_a_crash_only_with_the_key() {
     let crashes = [(Crash, 2), (Crash, 1), LATER];
-    let scene = [
+    let scenario = [
         &crashes[..],
         &[(StartWithoutTail, 1), (StartWithoutTail, 2)],
     ]
     .concat();
-    for (ours, java, verdict) in fates(2, false, &scene) {
+    for (ours, java, verdict) in fates(2, false, &scenario) {
         assert_eq!(ours.erased(), java.erased());
         assert!(!matches!(verdict, Verdict::Worse(_)), "{verdict:?}");
     }
 
     let judge = Judge::with(&[(CRASH_DETECTION, "true")]);
-    for (.., verdict) in fates_by(&judge, 2, 1, false, &scene) {
+    for (.., verdict) in fates_by(&judge, 2, 1, false, &scenario) {
         assert_eq!(
             verdict,
             Verdict::Excepted(Harm::LostExtraWrites, Exception::WritesAfterFencing)

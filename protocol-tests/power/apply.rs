@@ -15,7 +15,7 @@ use kraftd_storage::listing::PARTITION_DIR;
 use super::backup::{FOLDER, identity, write_folder};
 use super::memory::Memory;
 use super::state::{ROOT, open, partition};
-use super::tool::{self, Files, Tool, Verdict, examine, files, law};
+use super::tool::{self, Files, Tool, Verdict, examine, files, invariant};
 
 const CONFIG_DIR: &str = "/config";
 const CONFIG: &str = "/config/server.properties";
@@ -126,15 +126,15 @@ impl Tool for Apply {
         let log = files(disk, &partition());
         if !self.is_new(&log) {
             let is_between = self.node == Node::VoterOnNfs && log.is_empty();
-            law(
+            invariant(
                 log == self.old_log || is_between,
                 "the node has no whole log",
             )?;
-            law(!has_new_identity(disk)?, "the identity precedes its log")?;
-            law(!has_new_file(disk), "the file precedes its log")?;
+            invariant(!has_new_identity(disk)?, "the identity precedes its log")?;
+            invariant(!has_new_file(disk), "the file precedes its log")?;
         }
         let places = [Path::new(ROOT), &partition()];
-        law(
+        invariant(
             places.iter().any(|dir| self.keeps_old_log(disk, dir)),
             "the old log is lost",
         )?;
@@ -142,32 +142,32 @@ impl Tool for Apply {
             self.before.content(Path::new(CONFIG)),
             disk.content(Path::new(CONFIG)),
         );
-        law(
+        invariant(
             now == old || has_new_file(disk),
             "the node has no whole file",
         )?;
         let mut beside = files(disk, Path::new(CONFIG_DIR)).into_values();
-        law(
+        invariant(
             old.is_none() || beside.any(|bytes| bytes == OLD_FILE),
             "the old file is lost",
         )
     }
 
     fn is_done(&self, disk: &Memory) -> Verdict {
-        law(has_new_file(disk), "the file is not the new one")?;
-        law(
+        invariant(has_new_file(disk), "the file is not the new one")?;
+        invariant(
             has_new_identity(disk)? == (self.node != Node::Broker),
             "the identity is wrong",
         )?;
-        law(
+        invariant(
             self.keeps_old_log(disk, &partition()),
             "the old log is not in its place",
         )?;
         let mut folders = disk.names(Path::new(ROOT));
         folders.retain(|path| disk.content(path).is_none());
-        law(folders == [partition()], "a further log is left")?;
+        invariant(folders == [partition()], "a further log is left")?;
         let is_temporary = |path: &PathBuf| path.to_string_lossy().contains(".kraftd-");
-        law(
+        invariant(
             !disk.names(Path::new(CONFIG_DIR)).iter().any(is_temporary),
             "a temporary file is left",
         )?;
@@ -175,7 +175,7 @@ impl Tool for Apply {
             .map_err(|fault| fault.to_string())?
             .recovered;
         let mut epochs = started.snapshots.iter().map(|id| id.epoch.0);
-        law(
+        invariant(
             epochs.next() == Some(NEW_EPOCH),
             "a start finds another log",
         )

@@ -15,7 +15,7 @@ use kraftd_storage::listing::PARTITION_DIR;
 use tempfile::TempDir;
 
 use super::memory::Memory;
-use super::tool::{self, Files, Tool, Verdict, examine, files, law};
+use super::tool::{self, Files, Tool, Verdict, examine, files, invariant};
 
 pub(super) const FOLDER: &str = "/moves/new/node-1";
 const BACKUP: &str = "/backup.tar.gz";
@@ -83,11 +83,11 @@ impl Tool for Folder {
     fn is_done(&self, disk: &Memory) -> Verdict {
         let (_mounted, root) = (disk.mount(), Path::new(FOLDER));
         let found = MetaProperties::read(&root.join(META_PROPERTIES_FILE));
-        law(
+        invariant(
             found.ok().flatten() == Some(identity(1)),
             "the folder has no identity",
         )?;
-        law(
+        invariant(
             files(disk, &root.join(PARTITION_DIR)) == self.log,
             "the folder is incomplete",
         )
@@ -130,7 +130,7 @@ impl Tool for Archive {
         let member = archive::with_unpacked(BACKUP, |dir| {
             anyhow::Ok(fs::read(dir.path.join("member")).unwrap_or_default())
         });
-        law(
+        invariant(
             member.is_ok_and(|bytes| bytes == b"metadata"),
             "the backup is incomplete",
         )

@@ -5,7 +5,7 @@ use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::types::conflict::{HaltScope, HistoryConflict};
 use kraftd_core::types::{NodeId, Offset, SplitMix, Timestamp, Token};
 
-use super::laws::segments;
+use super::invariants::segments;
 use super::life::Life;
 use super::memory::Memory;
 use super::scripts::PAST;

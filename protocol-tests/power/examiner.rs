@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use kraftd_core::types::SplitMix;
 
-use super::laws::{self, Promise, Verdict, law};
+use super::invariants::{self, Promise, Verdict, invariant};
 use super::memory::Memory;
 use super::process::Cut;
 use super::state::{self, ROOT, State};
@@ -102,9 +102,9 @@ impl Examiner {
     fn stays(&mut self, started: &Started, promise: &Promise) -> Verdict {
         let memory = started.1.fork();
         memory.lose_unsynced();
-        let has_segments = laws::segments(&memory) == laws::segments(&started.1);
-        law(has_segments, "the segments of a start are not durable")?;
-        laws::is_durable(&started.0, &self.start_known(memory, promise)?.0)
+        let has_segments = invariants::segments(&memory) == invariants::segments(&started.1);
+        invariant(has_segments, "the segments of a start are not durable")?;
+        invariants::is_durable(&started.0, &self.start_known(memory, promise)?.0)
     }
 
     fn start_and_cut(&mut self, memory: Memory, promise: &Promise) -> Result<Started, String> {

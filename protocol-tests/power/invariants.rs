@@ -9,10 +9,10 @@ use kraftd_core::types::Offset;
 use super::memory::Memory;
 use super::state::{State, partition};
 
-/// A violated law, with the details after a colon.
+/// A violated invariant, with the details after a colon.
 pub(super) type Verdict = Result<(), String>;
 
-pub(super) fn law(holds: bool, violation: &str) -> Verdict {
+pub(super) fn invariant(holds: bool, violation: &str) -> Verdict {
     holds.then_some(()).ok_or_else(|| violation.to_owned())
 }
 
@@ -66,15 +66,15 @@ fn is_between(one: Offset, found: Offset, other: Offset) -> bool {
 
 fn between(before: &State, after: &State, found: &State) -> Verdict {
     let both = [before, after];
-    law(
+    invariant(
         both.iter().any(|it| it.vote.loss == found.vote.loss),
         "a loss is invented or forgotten",
     )?;
-    law(
+    invariant(
         both.iter().any(|it| found.has_vote_of(it)),
         "the vote is not the last one",
     )?;
-    law(
+    invariant(
         both.iter().any(|it| found.is_part_of(it)),
         "records are invented or came back",
     )?;
@@ -83,18 +83,18 @@ fn between(before: &State, after: &State, found: &State) -> Verdict {
         true => both.iter().any(|it| it.end() == found.end()),
         false => is_between(before.end(), found.end(), after.end()),
     };
-    law(has_end, "completed records are lost")?;
-    law(
+    invariant(has_end, "completed records are lost")?;
+    invariant(
         is_between(before.start, found.start, after.start),
         "the log starts elsewhere",
     )?;
     let mut kept = before.snapshots.keys();
-    law(
+    invariant(
         kept.all(|id| !after.snapshots.contains_key(id) || found.snapshots.contains_key(id)),
         "a completed snapshot is lost",
     )?;
     has_no_other_snapshots(found, &both)?;
-    law(
+    invariant(
         (before.synced_commit..=after.commit).contains(&found.commit),
         "the commit offset is lost or invented",
     )?;
@@ -103,7 +103,7 @@ fn between(before: &State, after: &State, found: &State) -> Verdict {
 
 fn has_no_other_snapshots(found: &State, known: &[&State]) -> Verdict {
     let is_known = |(id, bytes)| known.iter().any(|it| it.snapshots.get(id) == Some(bytes));
-    law(
+    invariant(
         found.snapshots.iter().all(is_known),
         "a snapshot is invented or came back",
     )
@@ -111,7 +111,7 @@ fn has_no_other_snapshots(found: &State, known: &[&State]) -> Verdict {
 
 fn is_consistent(found: &State) -> Verdict {
     let base = found.base().offset;
-    law(
+    invariant(
         found.start <= base && base.max(found.commit) <= found.end(),
         "snapshot, log and commit offset do not fit",
     )
@@ -130,7 +130,7 @@ impl Damage {
     /// commit offset nor a snapshot covers it.
     fn check(&self, found: &State, memory: &Memory) -> Verdict {
         let (intact, loss) = (&self.intact, found.vote.loss);
-        law(found.is_part_of(intact), "records are invented")?;
+        invariant(found.is_part_of(intact), "records are invented")?;
         is_consistent(found)?;
         let last = intact.batches.last().map(|it| it.base_offset());
         let known = intact.synced_commit.max(intact.base().offset);
@@ -142,7 +142,7 @@ impl Damage {
                 }
                 other => LossSeverity::from(other) == LossSeverity::Lost,
             };
-            law(is_admitted, "records are lost without a mark")?;
+            invariant(is_admitted, "records are lost without a mark")?;
         }
         // `quorum-state` has no checksum, and a higher epoch does no harm.
         let has_vote = found.vote.epoch > intact.vote.epoch
@@ -151,15 +151,15 @@ impl Damage {
                     .vote
                     .voted
                     .is_none_or(|it| found.vote.voted == Some(it)));
-        law(
+        invariant(
             has_vote || loss.is_some_and(|loss| !matches!(loss, Loss::Records(..))),
             "the vote is lost without a mark",
         )?;
-        law(
+        invariant(
             LossSeverity::from(loss) >= LossSeverity::from(self.repaired.vote.loss),
             "a loss is forgotten",
         )?;
-        law(
+        invariant(
             found.end() >= self.repaired.end(),
             "an interrupted repair loses intact records",
         )?;
@@ -174,7 +174,7 @@ impl Damage {
             let mut copies = places.iter().map(|dir| memory.content(&dir.join(name)));
             copies.any(|copy| copy.as_ref() == Some(bytes))
         };
-        law(self.evidence.iter().all(is_kept), "a damaged file is lost")
+        invariant(self.evidence.iter().all(is_kept), "a damaged file is lost")
     }
 }
 
@@ -186,12 +186,12 @@ pub(super) fn is_closed(memory: &Memory, end: Offset) -> Verdict {
     let mut indexes = ["index", "timeindex"]
         .iter()
         .map(|it| last.with_extension(it));
-    law(
+    invariant(
         indexes.all(|path| cut.content(&path) == memory.content(&path)),
         "the indexes of a closed log are not durable",
     )?;
     let mark = partition().join(format!("{:020}.snapshot", end.0));
-    law(cut.content(&mark).is_some(), "a close is not durable")
+    invariant(cut.content(&mark).is_some(), "a close is not durable")
 }
 
 pub(super) fn segments(memory: &Memory) -> Vec<PathBuf> {

@@ -10,7 +10,7 @@ use kraftd_storage::snapshot;
 use kraftd_storage::store::Job;
 
 use super::commands::{Commands, snapshot_file};
-use super::laws::{self, Damage, Promise, Verdict, has_extension, law};
+use super::invariants::{self, Damage, Promise, Verdict, has_extension, invariant};
 use super::memory::Memory;
 use super::process::{Cut, Process};
 use super::state::{self, ROOT, State, partition};
@@ -62,7 +62,7 @@ impl Life {
         life
     }
 
-    /// Where a law is violated.
+    /// Where an invariant is violated.
     pub(super) fn blame(&self, violation: &str) -> String {
         let (seed, step) = (self.seed, self.step - 1);
         format!("seed {seed}, step {step} ({}): {violation}", self.name)
@@ -104,7 +104,7 @@ impl Life {
             "damage" => self.damage(rng)?,
             command => {
                 self.send(Some(command), rng);
-                law(self.name == command, &self.name)?;
+                invariant(self.name == command, &self.name)?;
             }
         }
         let cuts = std::mem::take(&mut self.process.cuts);
@@ -199,9 +199,9 @@ impl Life {
             return Ok(());
         }
         let cancelled = self.ordered.take().and_then(|(_, job)| job.run());
-        law(cancelled.is_none(), "a close does not cancel the snapshot")?;
+        invariant(cancelled.is_none(), "a close does not cancel the snapshot")?;
         process.store = None;
-        laws::is_closed(&process.memory, process.state.end())?;
+        invariants::is_closed(&process.memory, process.state.end())?;
         self.end(Promise::exactly(&self.process.state));
         Ok(())
     }
@@ -226,7 +226,7 @@ impl Life {
         if state.ahead().is_none() && state.end().0 > 0 {
             let memory = &self.process.memory;
             memory.set_free_bytes(None);
-            let last = laws::segments(memory).pop().expect("a log");
+            let last = invariants::segments(memory).pop().expect("a log");
             memory.append(&last, &[0; 100]);
             let next = format!("{:020}.log", state.end().0 + 1);
             memory.append(&partition().join(next), &[]);
@@ -241,7 +241,7 @@ impl Life {
         let memory = &self.process.memory;
         let first = snapshot::path(&partition(), OffsetAndEpoch::BOOTSTRAP);
         if memory.content(&first).is_some() {
-            laws::segments(memory)
+            invariants::segments(memory)
                 .iter()
                 .for_each(|it| memory.remove_all(it));
         }
@@ -281,7 +281,7 @@ impl Life {
             Err(_) if choice > 1 && NOT_REPAIRED.iter().any(|name| path.ends_with(name)) => {
                 self.process.memory = undamaged;
                 let is_unchanged = repaired.digest() == memory.digest();
-                return law(is_unchanged, "a refused start changed the directory");
+                return invariant(is_unchanged, "a refused start changed the directory");
             }
             Err(fault) => return Err(format!("damage is not repaired: {fault}")),
         };
@@ -292,7 +292,7 @@ impl Life {
         };
         let marks = [&damage.intact, &damage.repaired].map(|it| LossSeverity::from(it.vote.loss));
         let may_forget = path.ends_with("kraftd-vote") && !self.has_voted;
-        law(
+        invariant(
             may_forget || marks[1] >= marks[0],
             "damage erases the mark of a loss",
         )?;

@@ -2,7 +2,7 @@
 //!
 //! A seed is the life of one directory (`life`): random commands, crashes and damage. Its steps are
 //! cut before every system call. After each cut the real start runs, which is cut too (`examiner`),
-//! and must find what the disk reported as complete (`laws`).
+//! and must find what the disk reported as complete (`invariants`).
 //!
 //! By default a `sample` of steps is cut. `POWER=FIRST..END` cuts every step of these seeds.
 
@@ -14,8 +14,8 @@ mod download;
 mod examiner;
 mod faults;
 mod held;
+mod invariants;
 mod large_snapshot;
-mod laws;
 mod life;
 mod memory;
 mod mirror;

@@ -8,7 +8,7 @@ use kraftd_core::types::Instant;
 use kraftd_storage::fs::SyncCallSite;
 use kraftd_storage::store::{Job, Store};
 
-use super::laws::Promise;
+use super::invariants::Promise;
 use super::memory::Memory;
 use super::state::State;
 

@@ -50,7 +50,7 @@ fn find_syncs(dir: &Path, call: &Regex, found: &mut BTreeSet<(String, u32)>) {
     }
 }
 
-/// The law that the step violates if the syncs of `site` do nothing.
+/// The invariant that the step violates if the syncs of `site` do nothing.
 fn violation_without(step: &Step, site: SyncCallSite) -> Option<String> {
     let cuts = |ignored| {
         let mut life = Life::before(step.seed, step.number);
@@ -74,8 +74,8 @@ fn violation_without(step: &Step, site: SyncCallSite) -> Option<String> {
     Some(violation)
 }
 
-/// The law that a kill in the last step of a rare life violates, or a cut of the next start, if the
-/// syncs of `site` do nothing in that start.
+/// The invariant that a kill in the last step of a rare life violates, or a cut of the next start,
+/// if the syncs of `site` do nothing in that start.
 fn violation_in_rare_life(site: SyncCallSite) -> Option<String> {
     let lives = (0..RARE_SEEDS).flat_map(|seed| RARE_LIVES.map(|steps| (seed, steps)));
     lives.into_iter().find_map(|(seed, steps)| {
@@ -112,8 +112,11 @@ pub(crate) fn expect_each_sync_needed() {
             if open.contains(&place)
                 && let Some(violation) = violation_without(step, site)
             {
-                let law = violation.lines().next().unwrap_or_default();
-                println!("{site}: seed {}, step {}: {law}", step.seed, step.number);
+                let invariant = violation.lines().next().unwrap_or_default();
+                println!(
+                    "{site}: seed {}, step {}: {invariant}",
+                    step.seed, step.number
+                );
                 open.remove(&place);
             }
         }
@@ -137,7 +140,7 @@ pub(crate) fn expect_each_sync_needed() {
     });
     assert!(
         open.is_empty(),
-        "no test fails without these syncs; remove them, or add the law they serve: {open:?}"
+        "no test fails without these syncs; remove them, or add the invariant they serve: {open:?}"
     );
     println!("{} syncs are needed", all.len());
 }

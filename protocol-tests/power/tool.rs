@@ -10,7 +10,7 @@ use super::memory::Memory;
 
 pub(super) type Verdict = Result<(), String>;
 
-pub(super) fn law(holds: bool, violation: &str) -> Verdict {
+pub(super) fn invariant(holds: bool, violation: &str) -> Verdict {
     holds.then_some(()).ok_or_else(|| violation.to_owned())
 }
 
@@ -82,7 +82,8 @@ fn run(tool: &impl Tool, disk: &Memory) -> Verdict {
     tool.is_done(disk)
 }
 
-/// Returns the syncs of the tool, or the law that it violates if those of `ignored` do nothing.
+/// Returns the syncs of the tool, or the invariant that it violates if those of `ignored` do
+/// nothing.
 pub(super) fn examine<T: Tool>(
     tool: &T,
     ignored: Option<SyncCallSite>,
@@ -92,7 +93,7 @@ pub(super) fn examine<T: Tool>(
     examine_run(tool, &disk, T::IS_REPEATABLE)
 }
 
-/// The syncs without which the tool violates a law.
+/// The syncs without which the tool violates an invariant.
 pub(super) fn needed_syncs(tool: &impl Tool) -> Vec<SyncCallSite> {
     let sites = examine(tool, None).unwrap().into_iter();
     Vec::from_iter(sites.filter(|site| examine(tool, Some(site)).is_err()))

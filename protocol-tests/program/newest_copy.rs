@@ -149,25 +149,29 @@ fn move_takes_the_copy_that_raft_would_elect() {
             command.arg(name);
         }
         let (ended, new) = (run(command.current_dir(&dir)), dir.path().join("new"));
-        let scene = format!(
+        let scenario = format!(
             "seed {seed}, voters {named:?} of {history:?}: {}",
             ended.err
         );
         if named.len() <= history.logs.len() / 2 {
-            assert_eq!((ended.code, new.exists()), (Some(1), false), "{scene}");
+            assert_eq!((ended.code, new.exists()), (Some(1), false), "{scenario}");
             minorities += 1;
             continue;
         }
-        assert_eq!(ended.code, Some(0), "{scene}");
+        assert_eq!(ended.code, Some(0), "{scenario}");
 
         let copies = || named.iter().map(|voter| &history.logs[*voter]);
         let winner = copies()
             .find(|log| copies().all(|other| gets_vote(log, other)))
             .unwrap();
-        assert!(winner.starts_with(&history.committed), "{scene}");
+        assert!(winner.starts_with(&history.committed), "{scenario}");
         let moved = past::load(&new, At::NEWEST, &mut |_, _| ()).unwrap();
         let topics = BTreeSet::from_iter(moved.image.topics().map(|topic| topic.name().to_owned()));
-        assert_eq!(topics, winner.iter().map(Entry::topic).collect(), "{scene}");
+        assert_eq!(
+            topics,
+            winner.iter().map(Entry::topic).collect(),
+            "{scenario}"
+        );
 
         let epoch = |log: &[Entry]| log.last().map(|entry| entry.epoch);
         longer_losers += copies().filter(|log| log.len() > winner.len()).count();

@@ -1,35 +1,35 @@
-//! The attributes that give each scene of `compat/` its group, in place of `#[test]`.
+//! The attributes that give each system test of `compat/` its group, in place of `#[test]`.
 //!
 //! The group becomes the last part of the test's name, as in `brokers::life::broker_works::test`.
-//! So one program has all scenes, and `make scenes` selects a group by that name.
+//! So one program has all system tests, and `make system-tests` selects a group by that name.
 
 use proc_macro::{TokenStream, TokenTree};
 
-/// One of the few scenes of `make test`, for which every user waits.
+/// One of the few system tests of `make test`, for which every user waits.
 #[proc_macro_attribute]
 pub fn in_test(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("test", function)
 }
 
-/// A scene of `make ci`.
+/// A system test of `make ci`.
 #[proc_macro_attribute]
 pub fn in_ci(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("ci", function)
 }
 
-/// A scene of `make ci` for a promise of the README. `make soak` repeats it with Kafka 3.9.
+/// A system test of `make ci` for a promise of the README. `make soak` repeats it with Kafka 3.9.
 #[proc_macro_attribute]
 pub fn in_promises(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("promises", function)
 }
 
-/// A scene for which CI has no time. `make test-all` runs it.
+/// A system test for which CI has no time. `make test-all` runs it.
 #[proc_macro_attribute]
 pub fn in_long_form(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("long", function)
 }
 
-/// A scene that needs the settings of its suite, from `protocol-tests/tasks/suites.rs`.
+/// A system test that needs the settings of its suite, from `protocol-tests/tasks/suites.rs`.
 #[proc_macro_attribute]
 pub fn with_suite(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("suite", function)

@@ -19,8 +19,8 @@ const PROGRESS_EVERY: u64 = 5_000;
 /// `EVENT: N` requires the event N times.
 const EXPECTED_EVENTS: &str = include_str!("events.txt");
 
-/// Each exception of a law, as `EVENT: N`. The fixed run may use it at most N times, so that an
-/// exception cannot grow unnoticed.
+/// Each exception of an invariant, as `EVENT: N`. The fixed run may use it at most N times, so that
+/// an exception cannot grow unnoticed.
 const EXCUSES: &str = include_str!("excuses.txt");
 
 /// Seed, and the script if the seed does not select one.
@@ -69,8 +69,8 @@ fn run_case(case: Case) -> Result<Outcome, String> {
     Ok(first)
 }
 
-/// The law other than liveness that breaks if the nodes ignore their losses.
-pub(crate) fn law_without_recovery((seed, script): Case) -> Option<String> {
+/// The invariant other than liveness that breaks if the nodes ignore their losses.
+pub(crate) fn invariant_without_recovery((seed, script): Case) -> Option<String> {
     let mut world = World::new(seed, script, false);
     world.config.ignores_losses = true;
     let has_damage = world.config.kind == Kind::Random && world.config.faults.damage > 0;
@@ -172,7 +172,7 @@ impl Score {
 }
 
 pub(crate) fn campaign(cases: impl Iterator<Item = Case> + Send, ends_at_failure: bool) -> Score {
-    // The error contains the broken law; a backtrace of each panic would hide it.
+    // The error contains the broken invariant; a backtrace of each panic would hide it.
     std::panic::set_hook(Box::new(|_| {}));
     let (cases, score) = (Mutex::new(cases), Mutex::new(Score::default()));
     let next = || cases.lock().expect("no panic inside").next();

@@ -172,16 +172,16 @@ pub(crate) struct Config {
     pub listed: usize,
     /// More than a minority of the voters may lose data, and the operator uses the options.
     pub damages_majority: bool,
-    /// Nodes vote and count as if they had lost nothing, to show that the laws notice it.
+    /// Nodes vote and count as if they had lost nothing, to show that the invariants notice it.
     pub ignores_losses: bool,
 }
 
 impl Config {
     pub(crate) fn draw(rng: &mut SplitMix, script: Option<Scenario>) -> Self {
-        let Some(Scenario::Edge(Edge::Ward(scene))) = script else {
+        let Some(Scenario::Edge(Edge::Ward(scenario))) = script else {
             return Self::plain(rng, script);
         };
-        let mut config = match scene {
+        let mut config = match scenario {
             Ward::Mixed => Self::with_rare_faults(rng),
             _ => Self::plain(rng, script),
         };
@@ -248,10 +248,10 @@ impl Config {
                 config.snapshots.bytes_between_snapshots = u64::MAX;
             }
         }
-        if let Kind::Script(Scenario::Takeover(scene)) = kind {
+        if let Kind::Script(Scenario::Takeover(scenario)) = kind {
             config.use_defaults(rng);
             config.snapshots.retention.bytes_max = None;
-            if scene == Takeover::BacksOff {
+            if scenario == Takeover::BacksOff {
                 (config.voters, config.observers) = (3, 0);
             }
         }
@@ -354,13 +354,13 @@ impl Config {
             self.kraft_version = 1;
             self.unknown_name = false;
         }
-        if let Edge::Interrupted(scene) = edge {
-            self.prepare_interruptions(scene);
+        if let Edge::Interrupted(scenario) = edge {
+            self.prepare_interruptions(scenario);
         }
     }
 
     /// Four voters that can change, and work that needs many steps.
-    fn prepare_interruptions(&mut self, scene: Interrupted) {
+    fn prepare_interruptions(&mut self, scenario: Interrupted) {
         (self.voters, self.observers, self.listed) = (4, 0, 4);
         self.setups = vec![self.setups[0]; self.voters];
         self.kraft_version = 1;
@@ -368,7 +368,7 @@ impl Config {
         self.cluster.slice = 1;
 
         if matches!(
-            scene,
+            scenario,
             Interrupted::SnapshotWrite | Interrupted::SnapshotTransfer
         ) {
             self.snapshots.bytes_between_snapshots = 2_000;
@@ -376,7 +376,7 @@ impl Config {
             self.piece_bytes = 200;
         }
         // A leader that has deleted the diverging records would send a snapshot instead.
-        if scene == Interrupted::Truncation {
+        if scenario == Interrupted::Truncation {
             self.snapshots.bytes_between_snapshots = u64::MAX;
         }
     }
@@ -425,7 +425,7 @@ impl Config {
         self.retry_backoff_ms = 20;
     }
 
-    /// Timeouts and sizes as operators have them, so that times can be laws.
+    /// Timeouts and sizes as operators have them, so that times can be invariants.
     fn use_defaults(&mut self, rng: &mut SplitMix) {
         (self.voters, self.observers) = (pick(rng, &[3, 3, 5]), self.observers.min(1));
         let setup = Setup {

@@ -1,5 +1,5 @@
-//! The disk of a node: files in memory, on which the real `storage` works, and what the laws know
-//! about them from commands, completions and starts.
+//! The disk of a node: files in memory, on which the real `storage` works, and what the invariants
+//! know about them from commands, completions and starts.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ use kraftd_storage::StorageFault;
 use kraftd_storage::directory::{self, DirectoryOptions, OpenedDirectories, PARTITION_DIR};
 use kraftd_storage::store::Store;
 
+use crate::invariants::log_matching;
 use crate::journal::Journal;
-use crate::laws::log_matching;
 use crate::shared::memory::Memory;
 
 /// The log directory.
@@ -22,7 +22,7 @@ pub(crate) fn partition() -> PathBuf {
     Path::new(ROOT).join(PARTITION_DIR)
 }
 
-/// A write as the laws see it.
+/// A write as the invariants see it.
 #[derive(Clone, Debug)]
 pub(crate) enum Change {
     Append(Vec<OffsetAndEpoch>),
@@ -148,7 +148,7 @@ impl Disk {
     }
 
     /// Notes what a recovery has found.
-    pub(crate) fn found(&mut self, recovered: &Recovered, logs: &log_matching::Law) {
+    pub(crate) fn found(&mut self, recovered: &Recovered, logs: &log_matching::Invariant) {
         self.view = logs.up_to(last(recovered), recovered.log_start);
         self.start = recovered.log_start;
         self.commit = recovered.commit.unwrap_or_default().offset;

@@ -162,7 +162,7 @@ impl Edge {
             Self::LargeDeletion => "a failover in a large deletion costs no live topic a setting",
             Self::OptOut => "the key for Java's elections ends no hold and no wait",
             Self::PastRuns => "earlier restarts and failed queries cost an election no message",
-            Self::Interrupted(scene) => scene.name(),
+            Self::Interrupted(scenario) => scenario.name(),
             Self::WholePowerCut => "late hosts, holes and changes during the wait cost no message",
             Self::UnawareVoter => {
                 "a voter that has missed its addition helps to replace the leader"
@@ -185,7 +185,7 @@ impl Edge {
             Self::FarHungLeader => "a leader with a hung disk and a long link hands over",
             Self::AfterUncleanElection => "the ELR protects again after an unclean election",
             Self::SlowSurvivor => "a slow voter without a majority is not ready",
-            Self::Comparison(scene) => match scene {
+            Self::Comparison(scenario) => match scenario {
                 Comparison::CutTail => "an intact replica wins after a failover during the wait",
                 Comparison::DivergedLeader => "a former leader with the longest log loses",
                 Comparison::OutdatedAnswer => "a restart makes an answer outdated",
@@ -199,7 +199,7 @@ impl Edge {
             },
             Self::LoadingBrokers => "a power cut waits for cold and loading brokers, and no others",
             Self::Proofs => "the proof holds for random histories of a partition",
-            Self::Ward(scene) => match scene {
+            Self::Ward(scenario) => match scenario {
                 Ward::HungDisk => "a broker with a hung disk is fenced until it is well",
                 Ward::HungFiles => "a broker with hung data files is fenced until it is well",
                 Ward::Unreachable => "an unreachable broker leads at most one partition",
@@ -211,8 +211,8 @@ impl Edge {
     }
 
     pub(crate) fn has_brokers(self) -> bool {
-        if let Self::Interrupted(scene) = self {
-            return scene.has_brokers();
+        if let Self::Interrupted(scenario) = self {
+            return scenario.has_brokers();
         }
         matches!(
             self,

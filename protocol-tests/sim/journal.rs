@@ -1,5 +1,5 @@
-//! A log as the laws see it: the end and the epoch of each batch. Two logs with the same end in the
-//! same epoch are equal up to there (`laws/log_matching.rs`).
+//! A log as the invariants see it: the end and the epoch of each batch. Two logs with the same end
+//! in the same epoch are equal up to there (`invariants/log_matching.rs`).
 
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 

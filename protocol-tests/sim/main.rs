@@ -15,21 +15,21 @@
 //! ```
 //!
 //! Each seed selects its own mix of faults (`config.rs`, `cluster.rs`). The faults last for some
-//! virtual seconds (`world/`). The laws (`laws/`) are checked after every event. Then all faults
-//! end, and the cluster must heal. Some runs are repeated and must have the same trace hash and the
-//! same files, so a run cannot depend on anything but the seed. `BUGS.md` lists the bugs that the
-//! simulation found.
+//! virtual seconds (`world/`). The invariants (`invariants/`) are checked after every event. Then
+//! all faults end, and the cluster must heal. Some runs are repeated and must have the same trace
+//! hash and the same files, so a run cannot depend on anything but the seed. `BUGS.md` lists the
+//! bugs that the simulation found.
 
 #![expect(
     clippy::disallowed_methods,
     reason = "the duration of a campaign and its first random seed are real time; the runs are not"
 )]
 
-/// Ends the run if a law is broken.
-macro_rules! law {
+/// Ends the run if an invariant is broken.
+macro_rules! invariant {
     ($holds:expr, $($text:tt)+) => {
         if !$holds {
-            panic!("law broken: {}: {}", module_path!(), format_args!($($text)+));
+            panic!("invariant violated: {}: {}", module_path!(), format_args!($($text)+));
         }
     };
 }
@@ -46,8 +46,8 @@ mod edges;
 mod histories;
 mod host;
 mod hostile;
+mod invariants;
 mod journal;
-mod laws;
 mod log;
 mod mishaps;
 mod payloads;
@@ -241,17 +241,18 @@ fn cases(args: &Args, began: Instant) -> Box<dyn Iterator<Item = Case> + Send> {
     Box::new(all.filter(move |(seed, _)| !is_short || seed % 6 == 2))
 }
 
-/// The counterexamples of recovery, and random faults, must break a law if nodes ignore losses.
+/// The counterexamples of recovery, and random faults, must break an invariant if nodes ignore
+/// losses.
 fn check_without_recovery(score: &mut Score) {
     let examples = Scenario::all().filter(|it| matches!(it, Scenario::Recovery(_)));
     for script in examples.map(Some).chain([None]) {
         let name = script.map_or("random faults", Scenario::name);
-        let broken = |seed| Some((seed, campaign::law_without_recovery((seed, script))?));
+        let broken = |seed| Some((seed, campaign::invariant_without_recovery((seed, script))?));
         match (1..=600).find_map(broken) {
             Some((seed, why)) => {
                 println!("without recovery, as expected: {name}, seed {seed}: {why}")
             }
-            None => score.fail(&format!("no law breaks without recovery: {name}")),
+            None => score.fail(&format!("no invariant breaks without recovery: {name}")),
         }
     }
 }

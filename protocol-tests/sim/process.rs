@@ -14,7 +14,7 @@ use kraftd_core::types::{Instant, Offset, SplitMix, Uuid};
 use kraftd_storage::directory::OpenedDirectories;
 use kraftd_storage::store::{Job, Store};
 
-use crate::laws::surveys_valid;
+use crate::invariants::surveys_valid;
 
 /// A disk of the simulation reports its space only while it is nearly full. Otherwise it has this.
 pub(crate) const PLENTY_OF_BYTES: u64 = 1 << 40;
@@ -82,7 +82,7 @@ pub(crate) struct Process {
     pub stopping: bool,
     /// The disk has reported a failure that is final.
     pub has_failed: bool,
-    pub surveys: surveys_valid::Law,
+    pub surveys: surveys_valid::Invariant,
     pub clock: Clock,
 }
 
@@ -137,7 +137,7 @@ impl Process {
             is_gathering: false,
             stopping: false,
             has_failed: false,
-            surveys: surveys_valid::Law::new(start.recovery.unwrap_or_default()),
+            surveys: surveys_valid::Invariant::new(start.recovery.unwrap_or_default()),
             clock: start.clock,
         }
     }

@@ -10,7 +10,7 @@ use kraftd_core::types::log_end::Questions;
 use kraftd_core::types::proof::{Open, is_more_complete};
 
 use crate::brokers::replica::{Message, Replica};
-use crate::laws::{Counts, elections_keep_messages, overrulings_proven};
+use crate::invariants::{Counts, elections_keep_messages, overrulings_proven};
 use crate::shared::true_log::TrueLog;
 
 const HISTORIES: usize = 3_000;
@@ -88,7 +88,7 @@ fn settle<T>(
                 .for_each(|new| all.get_or_insert_default().add(new));
         }
     }
-    law!(false, "the questions about {logs:?} do not end");
+    invariant!(false, "the questions about {logs:?} do not end");
     None
 }
 
@@ -125,11 +125,11 @@ fn check_proof(rival: &TrueLog, choice: &TrueLog, logs: &[TrueLog]) -> Option<&'
     }
 
     // `kraftd rehearse` checks a rescue record with the proof alone.
-    law!(
+    invariant!(
         rival.replaces(choice),
         "{rival:?} has a false proof against {choice:?}"
     );
-    law!(
+    invariant!(
         overrulings_proven::may_be_vetoed(rival, choice),
         "{rival:?} is intact, but vetoed for {choice:?}"
     );
@@ -140,7 +140,7 @@ fn check_proof(rival: &TrueLog, choice: &TrueLog, logs: &[TrueLog]) -> Option<&'
 fn check_damage(rival: &TrueLog, choice: &TrueLog) -> Option<&'static str> {
     let damage = settle([rival, choice], damage)?;
     let is_favoured = damage.as_ref().is_none_or(|damage| damage.seems_outdated);
-    law!(
+    invariant!(
         !is_favoured || !overrulings_proven::has_evident_hole(rival, choice),
         "elect sees no hole in {rival:?} for {choice:?}"
     );
@@ -150,21 +150,21 @@ fn check_damage(rival: &TrueLog, choice: &TrueLog) -> Option<&'static str> {
         let mut longer = rival.clone();
         let last = rival.entries.last().or_else(|| choice.entries.last());
         longer.entries.extend(last);
-        law!(
+        invariant!(
             last.is_none() || longer.replaces(choice),
             "elect sees no damage in {rival:?} for {choice:?}"
         );
         return None;
     };
 
-    law!(
+    invariant!(
         damage.veto.is_none() || overrulings_proven::may_be_vetoed(rival, choice),
         "{rival:?} is intact, but elect vetoes it for {choice:?}"
     );
     if !damage.seems_outdated {
         return None;
     }
-    law!(
+    invariant!(
         is_outdated(choice, rival),
         "elect takes {choice:?} for outdated beside {rival:?}"
     );

@@ -1,5 +1,5 @@
-//! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the laws of the
-//! random runs.
+//! The scenarios of Kafka's own raft simulation, of recovery and of failover, with the invariants
+//! of the random runs.
 
 use crate::edges::{Comparison, Edge, Interrupted, Ward};
 use crate::mishaps::Mishap;
@@ -335,7 +335,7 @@ impl Scenario {
             Self::RestoreBesideJava => "a restored directory erases nothing on Java voters",
             Self::SecretiveVoter => "empty voters wait for a voter that does not show its log",
             Self::HeldReplica => "a replica that has proven a loss keeps its copy",
-            Self::Takeover(scene) => scene.name(),
+            Self::Takeover(scenario) => scenario.name(),
             Self::Edge(edge) => edge.name(),
         }
     }

@@ -5,7 +5,7 @@
 //! tasks stages NAME PLAN...       every stage of the plan, and then a list of all failures
 //! tasks in-turn NAME STAGE...     each stage that has not passed yet, and then a table
 //! tasks filtered COMMAND...       a `cargo test` that fails if its filter selects no test
-//! tasks scenes                    the tests of compat/ that S, GROUP and T select
+//! tasks system-tests                    the tests of compat/ that S, GROUP and T select
 //! tasks planted [BUG...]          whether the tests find the planted bugs
 //! tasks mutants COUNT [SEED]      the share of random mutants that the tests catch
 //! ```
@@ -19,10 +19,10 @@ mod commands;
 mod in_turn;
 mod mutants;
 mod planted;
-mod scenes;
 mod stage;
 mod stages;
 mod suites;
+mod system;
 mod transcript;
 
 use std::process::ExitCode;
@@ -34,7 +34,7 @@ fn dispatch(words: &[&str]) -> Outcome {
         ["stages", name, plan @ ..] => stages::run(name, plan),
         ["in-turn", name, stages @ ..] => in_turn::run(name, stages),
         ["filtered", program, arguments @ ..] => stage::run_filtered(program, arguments),
-        ["scenes"] => scenes::run(),
+        ["system-tests"] => system::run(),
         ["planted", bugs @ ..] => planted::search(bugs),
         ["mutants", count] => mutants::sample(count.parse()?, std::process::id()),
         ["mutants", count, seed] => mutants::sample(count.parse()?, seed.parse()?),

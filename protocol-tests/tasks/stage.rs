@@ -1,4 +1,5 @@
-//! A stage is a target of the Makefile with its variables, such as `scenes S=secure KAFKA=3.9.2`.
+//! A stage is a target of the Makefile with its variables, such as `system-tests S=secure
+//! KAFKA=3.9.2`.
 
 use std::process::Command;
 use std::time::Instant;
@@ -125,11 +126,15 @@ mod tests {
     fn failed_test_is_repeated_alone_with_the_variables_of_the_run() {
         let flags = r"s -- KAFKA=3.9.2 T=a\ b GROUP=long";
 
-        let found = commands("scenes GROUP=ci", flags, &["a::one", "b::two", "a::one"]);
+        let found = commands(
+            "system-tests GROUP=ci",
+            flags,
+            &["a::one", "b::two", "a::one"],
+        );
 
         let expected = [
-            "make scenes GROUP=ci KAFKA=3.9.2 T=a::one",
-            "make scenes GROUP=ci KAFKA=3.9.2 T=b::two",
+            "make system-tests GROUP=ci KAFKA=3.9.2 T=a::one",
+            "make system-tests GROUP=ci KAFKA=3.9.2 T=b::two",
         ];
         assert_eq!(found, expected);
     }

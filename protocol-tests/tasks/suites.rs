@@ -9,7 +9,7 @@ pub(crate) struct Suite {
     pub(crate) threads: usize,
     /// Variables with the values that they have unless the user sets them.
     pub(crate) defaults: &'static [(&'static str, &'static str)],
-    /// Its tests play tables of scenes, whose rows `T` can select.
+    /// Its tests play tables of scenarios, whose rows `T` can select.
     pub(crate) has_tables: bool,
     /// The logs of its servers stay in `target/NAME`, because no run repeats another exactly.
     pub(crate) keeps_logs: bool,
@@ -35,7 +35,7 @@ pub(crate) const ONLY_START: &str = r#"exec "$@""#;
 
 pub(crate) const SUITES: [Suite; 10] = [
     Suite {
-        name: "agreement",
+        name: "broker_metadata",
         ..PLAIN
     },
     Suite {

@@ -14,7 +14,7 @@ const SILENCE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Failure {
-    /// A test, or a row of a table of scenes. `T=name` selects it.
+    /// A test, or a row of a table of scenarios. `T=name` selects it.
     Named(String),
     /// The simulation prints the command that repeats a seed.
     Command(String),
@@ -90,7 +90,7 @@ fn announced_tests(line: &str) -> Option<usize> {
 
 /// The failures that have a line of their own.
 fn failure_in(line: &str) -> Option<Failure> {
-    // A row of a table of scenes. The name of its test can stand before it.
+    // A row of a table of scenarios. The name of its test can stand before it.
     if let Some((start, _)) = line.split_once(": FAILED after ") {
         let row = start.rsplit(' ').next()?;
         return Some(Failure::Named(row.to_owned()));
@@ -130,7 +130,7 @@ test result: FAILED. 1 passed; 2 failed
 running 1 test
 test result: ok. 1 passed; 0 failed
 kafka.api.AclTest#testDeny failed: expected 1
-make sim SEED=7 SCRIPT=3 fails: law broken";
+make sim SEED=7 SCRIPT=3 fails: invariant violated";
 
     #[test]
     fn failures_of_each_kind_of_suite_are_found() {

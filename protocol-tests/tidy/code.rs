@@ -29,8 +29,8 @@ impl Source {
         }
     }
 
-    /// The module in the file's part, such as `raft` for `src/core/raft/log/mod.rs`. Each part that is
-    /// not in `roots` counts as one module.
+    /// The module in the file's part, such as `raft` for `src/core/raft/log/mod.rs`. Each part that
+    /// is not in `roots` counts as one module.
     pub(crate) fn module(&self) -> Option<&str> {
         let roots = [
             "src/core/",

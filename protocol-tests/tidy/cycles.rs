@@ -14,7 +14,7 @@ const ROOTS: [&str; 14] = [
     "protocol-tests/tasks/",
     "protocol-tests/fuzz/",
     "protocol-tests/sim/",
-    "protocol-tests/model-twins/",
+    "protocol-tests/model-comparison/",
     "protocol-tests/",
     "compat/",
     "src/common/",

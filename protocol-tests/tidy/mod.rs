@@ -226,7 +226,7 @@ fn references_in_docs_exist() {
 }
 
 #[test]
-fn scenes_wait_only_for_words_that_the_product_has() {
+fn system_tests_wait_only_for_words_that_the_product_has() {
     let product = phrases::product_text(&RUST_FILES);
     let mut found = Vec::new();
     for (path, bytes) in tree()

@@ -1,7 +1,7 @@
-//! The words by which a scene recognises a log line or an error must still be in the product.
+//! The words by which a system test recognises a log line or an error must still be in the product.
 //!
-//! Scenes are slow, and CI runs only some of them. So they mark such words as `phrase("...")`, and
-//! this rule finds a changed wording in seconds.
+//! System tests are slow, and CI runs only some of them. So they mark such words as
+//! `phrase("...")`, and this rule finds a changed wording in seconds.
 
 use std::sync::LazyLock;
 
@@ -70,12 +70,12 @@ pub(crate) fn check(path: &str, text: &str, product: &str) -> Vec<Finding> {
 fn reworded_and_unmarked_phrases_are_found() {
     let code = "warn!(\"it has \\\n    crashed\");\n// it has failed\n";
     let product = product_text(&[Source::new("src/a.rs", code)]);
-    let scene = r#"node.until_says(phrase("it has crashed"));
+    let system_test = r#"node.until_says(phrase("it has crashed"));
         node.until_says(phrase("it has failed"));
         node.until_says("it has crashed");
         broker.until_says("Kafka Server started");"#;
 
-    let found = check("compat/a.rs", scene, &product);
+    let found = check("compat/a.rs", system_test, &product);
 
     assert_eq!(
         Vec::from_iter(found.iter().map(|finding| finding.line)),

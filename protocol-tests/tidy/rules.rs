@@ -88,20 +88,21 @@ fn finding(source: &Source, line: usize, text: String) -> Finding {
 
 /// The paths in `src` that may read the wall clock, with what they need it for.
 const WALL_CLOCK_READERS: &str = "
-core/types/time.rs runtime/clock.rs security/transport/clock.rs security/transport/mod.rs | the clocks themselves
+core/types/time.rs runtime/clock.rs | the clocks themselves
+security/transport/clock.rs security/transport/mod.rs | the clocks themselves
 core/node/leader/ core/node/snapshots/ core/raft/leader/mod.rs | timestamps in records
 storage/formats/ | timestamps in files
 core/node/status/ runtime/status.rs runtime/observer/source.rs | the time of a report
 core/raft/describe.rs runtime/observer/fallback.rs | the time of a report
-core/raft/extensions/recovery/ core/image/gap.rs cli/recover/ | the epochs after a loss
+core/raft/extensions/recovery/ core/image/epoch_bump.rs cli/recover/ | the epochs after a loss
 core/raft/extensions/conflict.rs | the time that names a conflict
 runtime/observer/mirror.rs | the age of a copied snapshot
 runtime/variables.rs | the time of a restore
 network/client/brokers/log_ends/extents.rs | the age of messages
 core/raft/extensions/procedures/status.rs | the clock in a node's status
 network/wire/raft/local_status.rs | the clock in a node's status
-security/transport/oauth/ security/transport/tls/ runtime/security.rs runtime/client.rs | validity periods
-runtime/client_reload.rs | validity periods
+security/transport/oauth/ security/transport/tls/ | validity periods
+runtime/security.rs runtime/client.rs runtime/client_reload.rs | validity periods
 network/server/login.rs network/client/peer/login.rs | validity periods of logins
 core/controller/security/tokens/ | validity periods of delegation tokens
 inspection/source/point.rs cli/history.rs cli/collect/mod.rs | ages of records
@@ -139,12 +140,14 @@ pub(crate) fn imports(source: &Source) -> Vec<Finding> {
         return vec![finding(source, 1, text)];
     };
     let mut found = Vec::new();
+    // In a crate that is one module, `crate::` leads to its own files.
+    let is_whole_crate = ["common", "config", "storage"].contains(&module);
     for (line, path) in crate_paths(source) {
         let path = path.trim_start_matches("inspection::");
         let target = path.split("::").next().unwrap_or_default();
         let is_module = modules.iter().any(|(name, _)| *name == target);
         let is_allowed = allowed.split(' ').any(|name| name == target);
-        if is_module && target != module && !is_allowed {
+        if is_module && target != module && !is_allowed && !is_whole_crate {
             let text = format!(
                 "`{module}` must not import `{target}` (allowed:{allowed}): move the type to a \
                  lower module, or return data and let the caller connect the two"
@@ -237,7 +240,7 @@ pub(crate) fn tests(source: &Source) -> Vec<Finding> {
     let mut found = Vec::new();
     for (line, text) in (1..).zip(source.text.lines()) {
         let advice = match text.trim() {
-            "#[test]" if has_groups => "name the scene's group, as in `#[runs::in_ci]`",
+            "#[test]" if has_groups => "name the system test's group, as in `#[runs::in_ci]`",
             it if it.starts_with("#[ignore") => "make the test fast and reliable, or delete it",
             it if OWN_PATH.is_match(it) => "`#[path]` is for a harness of two test programs",
             _ => continue,

@@ -10,7 +10,7 @@ const SAMPLES: &str = r##"
 imports src/core/raft/a.rs | use crate::image::Image; | 1: `raft` must not import `image`
 imports src/core/types/ids.rs | \nfn f(x: crate::raft::Epoch) {} | 2: `types` must not
 imports src/core/image/mod.rs | use crate::{\n types::A,\n node::{B},\n}; | 1: `image` must not
-imports src/network/wire/a.rs | use crate::net::Stream; | 1: `wire` must not import `net`
+imports src/network/wire/a.rs | use crate::client::Outgoing; | 1: `wire` must not import `client`
 imports src/security/pki/a.rs | use crate::config::Scope; | 1: `pki` must not import `config`
 imports src/inspection/http/a.rs | use crate::cli::A; | 1: `http` must not import `cli`
 imports src/inspection/source/a.rs | use crate::inspection::http::A; | 1: `source` must not
@@ -43,7 +43,7 @@ wall_clock src/core/raft/leader/progress.rs | last_fetch = now.wall; | 1: reads 
 wall_clock src/core/raft/leader/progress.rs | let time = now.wall_at(last_fetch); |
 wall_clock src/security/transport/oauth/a.rs | let now = wall_clock(); |
 tests compat/a.rs | #[ignore = "slow"] | 1: make the test
-tests compat/files/a.rs | #[test] | 1: name the scene's group
+tests compat/files/a.rs | #[test] | 1: name the system test's group
 tests src/a.rs | #[path = "b.rs"]\n#[path = "../compat/b.rs"] | 1: `#[path]` is for
 tests src/core/raft/vote_tests.rs | | 1: tests belong
 tests src/core/raft/tests/vote.rs | |

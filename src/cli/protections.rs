@@ -9,7 +9,7 @@ use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use kraftd_common::FailureKind;
 use kraftd_config::Finding;
-use kraftd_core::types::protection::{Force, Protection};
+use kraftd_core::types::protection::{Protection, ProtectionState};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::protections::ProtectionTable;
 use kraftd_storage::listing::PARTITION_DIR;
@@ -66,9 +66,9 @@ fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
         text(&table, args.file.is_some())
     };
     let code = match table.overall_state() {
-        Force::On | Force::Unused => 0,
-        Force::Off => 2,
-        Force::Unknown => 3,
+        ProtectionState::On | ProtectionState::Unused => 0,
+        ProtectionState::Off => 2,
+        ProtectionState::Unknown => 3,
     };
 
     let gaps = table.missing_protections().into_iter();
@@ -135,12 +135,12 @@ fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<Pr
     Ok(ProtectionTable::for_one_voter(config.node_id, standings))
 }
 
-const fn severity(force: Force) -> Option<Severity> {
+const fn severity(force: ProtectionState) -> Option<Severity> {
     match force {
-        Force::On => Some(Severity::Healthy),
-        Force::Off => Some(Severity::Degraded),
-        Force::Unknown => Some(Severity::Unknown),
-        Force::Unused => None,
+        ProtectionState::On => Some(Severity::Healthy),
+        ProtectionState::Off => Some(Severity::Degraded),
+        ProtectionState::Unknown => Some(Severity::Unknown),
+        ProtectionState::Unused => None,
     }
 }
 
@@ -181,18 +181,21 @@ fn text(table: &ProtectionTable, is_of_file: bool) -> String {
     }
 
     let mut all = table.states_by_voter.values().flatten();
-    let has_exception = all.any(|state| state.force == Force::On && !state.protection.is_report());
+    let has_exception =
+        all.any(|state| state.force == ProtectionState::On && !state.protection.is_report());
     let what = match table.overall_state() {
-        Force::On => "all default protections on. Protections shown as unused are optional",
-        Force::Unused if has_exception => {
+        ProtectionState::On => {
+            "all default protections on. Protections shown as unused are optional"
+        }
+        ProtectionState::Unused if has_exception => {
             "the protections off by default (kraftd.protections.enable=false), but other configs \
              turn individual protections on"
         }
-        Force::Unused => {
+        ProtectionState::Unused => {
             "the protections off (kraftd.protections.enable=false), so partition leaders are \
              elected as by the Java controller"
         }
-        Force::Off | Force::Unknown => return out.out,
+        ProtectionState::Off | ProtectionState::Unknown => return out.out,
     };
     let who = if is_of_file {
         "With this config, kraftd has"

@@ -10,11 +10,11 @@ const REFUSED_MS: [u64; 2] = [60_000, 300_000];
 
 /// A backoff that doubles with each failure in a row.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pause {
+pub struct Backoff {
     last_ms: u64,
 }
 
-impl Pause {
+impl Backoff {
     /// The pause after one more failure.
     pub fn next_ms(&mut self, is_refusal: bool) -> u64 {
         let [first, longest] = if is_refusal { REFUSED_MS } else { FAILED_MS };
@@ -36,18 +36,18 @@ impl Pause {
 
 #[cfg(test)]
 mod tests {
-    use super::super::reason::Right;
+    use super::super::reason::Permission;
     use super::*;
 
     #[test]
     fn pause_doubles_up_to_its_limit_and_ends_with_an_answer() {
-        let mut pause = Pause::default();
+        let mut pause = Backoff::default();
         let mut series = |failure: Option<Reason>| {
             [(); 7].map(|()| pause.after_ms(failure.as_ref(), 5_000) / 1_000)
         };
         assert_eq!(series(Some(Reason::Unanswered)), [1, 2, 4, 8, 16, 30, 30]);
         assert_eq!(series(None), [5; 7]);
-        let denial = Reason::Denied(Right::DescribeCluster);
+        let denial = Reason::Denied(Permission::DescribeCluster);
         assert_eq!(series(Some(denial)), [60, 120, 240, 300, 300, 300, 300]);
         assert_eq!(series(Some(Reason::Unanswered)), [30; 7]);
     }

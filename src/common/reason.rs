@@ -13,7 +13,7 @@ pub enum Reason {
     Unanswered,
     TurnedOff,
     /// The node has answered with an authorization error.
-    Denied(Right),
+    Denied(Permission),
     Failed(FailedCall),
     /// The broker has no listener with this name or protocol.
     NoListener(String),
@@ -26,7 +26,7 @@ pub enum Reason {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Right {
+pub enum Permission {
     DescribeCluster,
     DescribeConfigs,
     DescribeTopics,
@@ -112,16 +112,20 @@ impl fmt::Display for Reason {
                 "the queries are disabled by kraftd.sick.broker.action or \
                  kraftd.election.compare.ms"
             }
-            Self::Denied(Right::DescribeCluster) => "the principal lacks DESCRIBE on the cluster",
-            Self::Denied(Right::DescribeConfigs) => {
+            Self::Denied(Permission::DescribeCluster) => {
+                "the principal lacks DESCRIBE on the cluster"
+            }
+            Self::Denied(Permission::DescribeConfigs) => {
                 "the principal lacks DESCRIBE_CONFIGS on the cluster"
             }
-            Self::Denied(Right::DescribeTopics) => "the principal lacks DESCRIBE on some topics",
-            Self::Denied(Right::DescribeTopicConfigs) => {
+            Self::Denied(Permission::DescribeTopics) => {
+                "the principal lacks DESCRIBE on some topics"
+            }
+            Self::Denied(Permission::DescribeTopicConfigs) => {
                 "the principal lacks DESCRIBE_CONFIGS on some topics"
             }
             Self::NoListener(name) => return write!(f, "no matching {name} listener"),
-            Self::Denied(Right::DescribeGroups) => {
+            Self::Denied(Permission::DescribeGroups) => {
                 "the principal lacks DESCRIBE on the groups with the prefix kraftd-probe-"
             }
             Self::Failed(call) => &call.error,

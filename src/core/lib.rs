@@ -7,7 +7,7 @@
 //! | module | has |
 //! |---|---|
 //! | [`node`] | the whole: decides, proposes, replies after the commit, plans snapshots |
-//! | [`controller`] | a rule for each request, and the safeguards for leaders of partitions |
+//! | [`controller`] | a rule for each request, and the protections for leaders of partitions |
 //! | [`raft`] | consensus: elections, replication, voters, recovery after a loss |
 //! | [`image`] | the cluster's metadata in memory; only the replay of a record changes it |
 //! | [`disk`] | commands to the disk and their completions, as plain data |

@@ -2,7 +2,7 @@
 //! permission would provide them.
 
 use kraftd_common::FailureKind;
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::types::format::list;
 
 use super::coverage::unchecked_area_name;
@@ -16,7 +16,7 @@ enum MissingFactFix {
     ReachControllers,
     GrantClusterAction,
     PassBootstrapServer,
-    Permission(Right),
+    Permission(Permission),
     EnableQueries,
     /// The facts need a long observation, for which a single command does not run long enough.
     RunObserver,
@@ -39,13 +39,13 @@ impl MissingFactFix {
             (Reason::NotAsked, _) => Self::PassBootstrapServer,
             (Reason::TurnedOff, _) => Self::EnableQueries,
             (Reason::Other(_), Need::Transactions) => Self::RunObserver,
-            (_, Need::TopicSettings) => Self::Permission(Right::DescribeTopicConfigs),
+            (_, Need::TopicSettings) => Self::Permission(Permission::DescribeTopicConfigs),
             _ if broker_view.is_some_and(|view| view.is_isolated()) => Self::Unknown,
-            (_, Need::AllTopics) => Self::Permission(Right::DescribeTopics),
+            (_, Need::AllTopics) => Self::Permission(Permission::DescribeTopics),
             (_, Need::Moves | Need::Leader)
                 if broker_view.is_some_and(|view| view.is_quorum_hidden()) =>
             {
-                Self::Permission(Right::DescribeCluster)
+                Self::Permission(Permission::DescribeCluster)
             }
             (Reason::Other(_), need)
                 if broker_view.is_some() && need.requires_controller_access() =>
@@ -70,11 +70,15 @@ impl MissingFactFix {
             Self::ReachControllers => "needs a reachable --bootstrap-controller",
             Self::GrantClusterAction => "needs CLUSTER_ACTION on the cluster",
             Self::PassBootstrapServer => "needs `kraftd status --bootstrap-server`",
-            Self::Permission(Right::DescribeCluster) => "needs DESCRIBE on the cluster",
-            Self::Permission(Right::DescribeConfigs) => "needs DESCRIBE_CONFIGS on the cluster",
-            Self::Permission(Right::DescribeTopics) => "needs DESCRIBE on all topics",
-            Self::Permission(Right::DescribeTopicConfigs) => "needs DESCRIBE_CONFIGS on all topics",
-            Self::Permission(Right::DescribeGroups) => {
+            Self::Permission(Permission::DescribeCluster) => "needs DESCRIBE on the cluster",
+            Self::Permission(Permission::DescribeConfigs) => {
+                "needs DESCRIBE_CONFIGS on the cluster"
+            }
+            Self::Permission(Permission::DescribeTopics) => "needs DESCRIBE on all topics",
+            Self::Permission(Permission::DescribeTopicConfigs) => {
+                "needs DESCRIBE_CONFIGS on all topics"
+            }
+            Self::Permission(Permission::DescribeGroups) => {
                 "needs DESCRIBE on the groups with the prefix kraftd-probe-"
             }
             Self::RunObserver => "needs `kraftd observe`",

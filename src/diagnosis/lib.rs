@@ -52,7 +52,7 @@
 //! | clients or nodes that a controller refuses | `checks/refusals.rs` | `findings` |
 //! | old, incomplete or unreadable metadata | `checks/source.rs` | `findings` |
 //! | configs that must agree on all nodes | `checks/agreement.rs` | `findings` |
-//! | offline or under-replicated partitions | `checks/trouble.rs` | `findings` |
+//! | offline or under-replicated partitions | `checks/unhealthy_partitions.rs` | `findings` |
 //! | a fenced or unregistered broker | `checks/broker_down.rs` | `finding` |
 //! | a fenced broker that still runs | `checks/cut_off.rs` | `finding` |
 //! | a broker that another quorum serves | `checks/other_quorum.rs` | `replace_fixes` |
@@ -64,9 +64,9 @@
 //! | racks, balance and flapping brokers | `checks/cluster.rs` | `findings` |
 //! | recent unclean elections | `checks/elections.rs` | `unclean_elections_finding` |
 //! | log comparisons before an election | `checks/comparisons.rs` | `findings` |
-//! | kraftd's safeguards, such as demotion | `checks/rules.rs` | `findings` |
+//! | kraftd's protections, such as demotion | `checks/rules.rs` | `findings` |
 //! | broker configs without effect | `checks/settings.rs` | `findings` |
-//! | effective configs that differ from the log | `checks/in_force.rs` | `findings` |
+//! | effective configs that differ from the log | `checks/effective_configs.rs` | `findings` |
 //! | configs that conflict between nodes | `checks/conflicts.rs` | `findings` |
 //! | broker configs that break clients | `checks/limits.rs` | `findings` |
 //! | a broker's outdated or incomplete list of controllers | `checks/voter_lists.rs` | `findings` |
@@ -169,9 +169,9 @@
 //! | question | file | function |
 //! |---|---|---|
 //! | is a protection on at one controller? | `protections/judge.rs` | `check` |
-//! | on which topics is its access tested? | `protections/rights.rs` | `full_trial_sample` |
-//! | which access needs a new test? | `protections/doubts.rs` | `update` |
-//! | which ACL fixes a denial? | `protections/rights.rs` | `remedy_for_topics` |
+//! | on which topics is its access tested? | `protections/permissions.rs` | `full_trial_sample` |
+//! | which access needs a new test? | `protections/unverified_permissions.rs` | `update` |
+//! | which ACL fixes a denial? | `protections/permissions.rs` | `remedy_for_topics` |
 //! | which protections does the quorum lack? | `protections/mod.rs` | `missing_protections` |
 //!
 //! **`access`**

@@ -54,7 +54,7 @@ impl OpenFiles {
         (self.sockets() / 8).clamp(12, SMALL_SHARE_MAX)
     }
 
-    /// How many idle connections to brokers may stay open; none under a tight limit. The meter has
+    /// How many idle connections to brokers may stay open; none under a tight limit. The poller has
     /// half of them.
     pub(crate) fn kept_max(self) -> u32 {
         (self.sockets().saturating_sub(512) / 8).min(2_048)

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use foldhash::HashMap;
-use kraftd_core::controller::safeguards::CrashSignal;
+use kraftd_core::controller::protections::CrashSignal;
 use kraftd_core::node::{Answer, Effect, Event, Node, PublishedState};
 use kraftd_core::raft::Response;
 use kraftd_core::types::{Instant, Offset, ReplicaKey, Ticket};
 use kraftd_network::client::Peers;
-use kraftd_network::client::brokers::SafeguardClient;
+use kraftd_network::client::brokers::ProtectionClient;
 use kraftd_security::transport::kubernetes;
 use kraftd_storage::threads::Disk;
 use tokio::sync::oneshot;
@@ -135,7 +135,7 @@ pub(super) struct Core {
     pub(super) clock: Clock,
     pub(super) disk: Disk,
     pub(super) peers: Arc<Peers>,
-    brokers: SafeguardClient,
+    brokers: ProtectionClient,
     leader_watch: LeaderWatch,
     /// The [`Instant`] of the start, or of the last change of the published leader.
     pub(super) leader_changed: Arc<AtomicU64>,
@@ -156,7 +156,7 @@ impl Core {
         live: Arc<Live>,
         clock: Clock,
         disk: Disk,
-        (peers, brokers): (Arc<Peers>, SafeguardClient),
+        (peers, brokers): (Arc<Peers>, ProtectionClient),
     ) -> Self {
         live.publish(Arc::new(node.published().clone()));
 

@@ -21,13 +21,13 @@ mod listed_addresses;
 mod log_file;
 mod logins;
 mod message;
-mod meter;
 mod monitor;
 pub mod observer;
 mod own_facts;
 mod parts;
 mod peers;
 mod place;
+mod poller;
 mod prober;
 mod process;
 mod progress;
@@ -74,11 +74,11 @@ use self::core::{Core, CoreSender, End};
 use self::core_client::CoreClient;
 pub use self::logins::{Logins, secure};
 use self::message::Message;
-pub use self::meter::Measurement;
 use self::monitor::Monitor;
 pub use self::own_facts::volume;
 use self::parts::FirstImage;
 pub use self::parts::{check_authorizer, settings_in};
+pub use self::poller::Measurement;
 use self::process::Process;
 pub use self::protections::try_file;
 pub use self::signals::exit_on_stop;
@@ -226,7 +226,8 @@ impl Start<'_> {
                 core.send(Event::BrokerCredentialsChanged);
             })
         });
-        meter::Duty::of_controller(&settings, brokers.clone(), secured.http.is_some()).spawn(&live);
+        poller::PollerSetup::of_controller(&settings, brokers.clone(), secured.http.is_some())
+            .spawn(&live);
 
         let peers = peers::connect(peer_settings.clone(), brokers, &opened.cluster_id, &sender);
         let mut core = Core::new(node, sender, live, clock, opened.disk, peers);

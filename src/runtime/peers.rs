@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kraftd_config::Config;
-use kraftd_network::client::brokers::SafeguardClient;
+use kraftd_network::client::brokers::ProtectionClient;
 use kraftd_network::client::{PeerSettings, Peers};
 use kraftd_network::server::security::Security;
 use tokio::runtime::Handle;
@@ -38,13 +38,13 @@ pub(super) fn connect(
     brokers: Option<PeerSettings>,
     cluster_id: &str,
     core: &CoreSender,
-) -> (Arc<Peers>, SafeguardClient) {
+) -> (Arc<Peers>, ProtectionClient) {
     let core = core.clone();
     let notify = move |event| {
         core.send(event);
     };
 
-    let brokers = SafeguardClient::new(brokers, cluster_id, Handle::current(), notify.clone());
+    let brokers = ProtectionClient::new(brokers, cluster_id, Handle::current(), notify.clone());
     let peers = Peers::new(settings, Handle::current(), notify);
     (Arc::new(peers), brokers)
 }

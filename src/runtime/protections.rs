@@ -12,16 +12,16 @@ use kraftd_common::Failure;
 use kraftd_config::Config;
 use kraftd_config::keys::BROKER_CLIENT_LISTENER;
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
+use kraftd_core::controller::protections::{ProtectionPolicy, SickBrokerAction};
 use kraftd_core::image::{Broker, Image, ScanPosition};
-use kraftd_core::types::protection::{Sample, Standing, Trial};
+use kraftd_core::types::protection::{ProtectionStatus, Sample, Trial};
 use kraftd_core::types::{BrokerEpoch, NodeId, Offset};
-use kraftd_diagnosis::protections::doubts::AccessDoubts;
 use kraftd_diagnosis::protections::exemption::CrashDetectionExemption;
 use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_directory_ids};
-use kraftd_diagnosis::protections::rights::{PATTERNS_PER_TRIAL_MAX, full_trial_sample};
+use kraftd_diagnosis::protections::permissions::{PATTERNS_PER_TRIAL_MAX, full_trial_sample};
+use kraftd_diagnosis::protections::unverified_permissions::AccessDoubts;
 use kraftd_network::client::PeerSettings;
-use kraftd_network::client::brokers::{BrokerClient, Trier};
+use kraftd_network::client::brokers::{AccessTester, BrokerClient};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -41,8 +41,8 @@ const REPEAT: Duration = Duration::from_secs(300);
 /// The time that a broker gets to apply a change of the metadata, such as a new ACL.
 const APPLY_DELAY: Duration = Duration::from_secs(3);
 
-fn trier(policy: SafeguardPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> Trier {
-    Trier {
+fn tester(policy: ProtectionPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> AccessTester {
+    AccessTester {
         client: BrokerClient {
             settings: login.clone(),
             cluster_id: cluster_id.to_owned(),
@@ -62,20 +62,20 @@ fn user(login: &PeerSettings) -> Option<String> {
 /// Returns the future that tries the access to one broker. It keeps no image, because it can take
 /// long.
 fn trial(
-    trier: &Trier,
+    tester: &AccessTester,
     broker: &Arc<Broker>,
     sample: Sample,
     earlier: Option<&Trial>,
 ) -> impl Future<Output = (Arc<Broker>, Trial)> + use<> {
     let broker = Arc::clone(broker);
     let has_hung = earlier.is_some_and(|last| last.has_hung);
-    let trier = Trier {
-        reads_disks: trier.reads_disks && !has_hung,
-        ..trier.clone()
+    let tester = AccessTester {
+        reads_disks: tester.reads_disks && !has_hung,
+        ..tester.clone()
     };
 
     async move {
-        let mut trial = Box::pin(trier.run(&broker, &sample)).await;
+        let mut trial = Box::pin(tester.run(&broker, &sample)).await;
         trial.has_hung |= has_hung;
         (broker, trial)
     }
@@ -83,7 +83,7 @@ fn trial(
 
 /// Selects what a full trial of `broker` queries. `offset` is the last offset of the image.
 fn full_sample(
-    trier: &Trier,
+    tester: &AccessTester,
     image: &Image,
     offset: Offset,
     broker: &Broker,
@@ -91,7 +91,7 @@ fn full_sample(
 ) -> Sample {
     let none = BTreeSet::new();
     let passed = earlier.map_or(&none, |last| &last.passed);
-    let user = user(&trier.client.settings);
+    let user = user(&tester.client.settings);
     full_trial_sample(image, offset, broker, user.as_deref(), passed)
 }
 
@@ -116,7 +116,7 @@ pub async fn try_file(
     image: &Image,
     offset: Offset,
     cluster_id: &str,
-) -> Result<Vec<Standing>, Failure> {
+) -> Result<Vec<ProtectionStatus>, Failure> {
     if let Some(client) = &logins.brokers {
         client.start().await?;
     }
@@ -124,13 +124,13 @@ pub async fn try_file(
     let login = brokers.map_or_else(PeerSettings::for_brokers, |client| client.settings);
 
     let settings = parts::settings(config, cluster_id);
-    let policy = SafeguardPolicy::resolve(image, &settings);
+    let policy = ProtectionPolicy::resolve(image, &settings);
     let mut trials = BTreeMap::new();
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
     let user = user(&login);
     let doubts = &AccessDoubts::of(image, user.as_deref());
     let mut left_before = usize::MAX;
-    let trier = trier(policy, &login, cluster_id);
+    let tester = tester(policy, &login, cluster_id);
 
     // One trial reads a limited number of topics, so the trials repeat as long as they reduce the
     // number of untested permissions.
@@ -142,8 +142,8 @@ pub async fn try_file(
         for group in active.chunks(PARALLEL_TRIALS_MAX) {
             let running = JoinSet::from_iter(group.iter().map(|broker| {
                 let earlier = trials.get(&broker.id.0);
-                let sample = full_sample(&trier, image, offset, broker, earlier);
-                trial(&trier, broker, sample, earlier)
+                let sample = full_sample(&tester, image, offset, broker, earlier);
+                trial(&tester, broker, sample, earlier)
             }));
             for (broker, trial) in running.join_all().await {
                 store_result(&mut trials, &broker, trial);
@@ -214,7 +214,7 @@ impl Trials {
     }
 
     /// Starts the trials that are due. `offset` is the last offset of the image.
-    fn start(&mut self, trier: &Trier, image: &Image, offset: Offset) {
+    fn start(&mut self, tester: &AccessTester, image: &Image, offset: Offset) {
         let mut taken = BTreeSet::new();
         for broker in image.brokers().values() {
             if self.running.len() == PARALLEL_TRIALS_MAX {
@@ -231,19 +231,19 @@ impl Trials {
 
             let doubts = &mut self.doubts;
             let sample = if is_full {
-                full_sample(trier, image, offset, broker, earlier)
+                full_sample(tester, image, offset, broker, earlier)
             } else if is_short {
                 doubts.short_trial_sample(
                     image,
                     offset,
                     broker,
-                    user(&trier.client.settings).as_deref(),
+                    user(&tester.client.settings).as_deref(),
                     &mut taken,
                 )
             } else {
                 continue;
             };
-            self.running.spawn(trial(trier, broker, sample, earlier));
+            self.running.spawn(trial(tester, broker, sample, earlier));
         }
 
         self.has_backlog = taken.len() >= PATTERNS_PER_TRIAL_MAX;
@@ -411,9 +411,13 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
 
         let published = live.published();
         let image = &published.image;
-        let policy = SafeguardPolicy::resolve(image, settings);
-        let trier = trier(policy, login, &settings.cluster_id);
-        let wanted = [trier.probes_ports, trier.sends_queries, trier.reads_disks];
+        let policy = ProtectionPolicy::resolve(image, settings);
+        let tester = tester(policy, login, &settings.cluster_id);
+        let wanted = [
+            tester.probes_ports,
+            tester.sends_queries,
+            tester.reads_disks,
+        ];
         let user = user(login);
         // Results that were found with other configs or credentials do not count.
         let is_reloaded = credentials.take_change();
@@ -447,7 +451,7 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
         live.set_protections(evidence.standings(), image);
 
         if trials.running.is_empty() && live.activity().allows_search(Instant::now()) {
-            trials.start(&trier, image, Offset(published.end.0 - 1));
+            trials.start(&tester, image, Offset(published.end.0 - 1));
         }
     }
 }

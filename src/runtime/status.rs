@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use kraftd_core::node::{Connection, Node, Reachability, Replica, Status};
 use kraftd_core::raft::{DescribeQuorumResponse, PeerName, RoleName};
-use kraftd_core::types::protection::Standing;
+use kraftd_core::types::protection::ProtectionStatus;
 use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{Epoch, HostPort, Instant, NodeId, Now, Timestamp};
@@ -34,7 +34,7 @@ pub(super) struct Probed {
     /// For each voter, whether it runs kraftd; see [`Status::is_kraftd_by_node`].
     pub(super) is_kraftd: ArcSwap<BTreeMap<NodeId, bool>>,
     /// The protections that each voter reports; see [`Status::protections`].
-    pub(super) protections: ArcSwap<BTreeMap<NodeId, Arc<[Standing]>>>,
+    pub(super) protections: ArcSwap<BTreeMap<NodeId, Arc<[ProtectionStatus]>>>,
 }
 
 /// Takes the status regularly, and at once when the role or the leader changes.
@@ -310,7 +310,7 @@ mod tests {
             }
         };
 
-        let scene = async {
+        let scenario = async {
             peers.keep_open(&[peer(1), peer(2), peer(3)]);
             await_unreachable(status_with_leader(), &[1, 2, 3]).await;
 
@@ -324,7 +324,7 @@ mod tests {
             };
             await_unreachable(leaderless, &[1, 3]).await;
         };
-        timeout(Duration::from_secs(60), scene).await.unwrap();
+        timeout(Duration::from_secs(60), scenario).await.unwrap();
     }
 
     #[test]

@@ -79,7 +79,7 @@
 //! | scan the log | `recovery/log.rs` | `read` |
 //! | merge the two vote files, detect a lost vote | `recovery/vote.rs` | `read` |
 //! | choose the newest usable snapshot | `recovery/snapshots.rs` | `select` |
-//! | may a snapshot ahead of the log replace it? | `recovery/takeover.rs` | `reason_not_fetched` |
+//! | may a snapshot replace the log? | `recovery/snapshot_ahead.rs` | `reason_not_fetched` |
 //! | is a durable record missing? | `recovery/mod.rs` | `check_log_end` |
 //! | apply `--keep-history` | `recovery/choice.rs` | `apply_history_choice` |
 //! | can other voters replace damaged records? | `recovery/peers.rs` | `has_peers` |

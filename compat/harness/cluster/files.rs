@@ -110,14 +110,14 @@ impl Cluster {
         }
         if node.http_port.is_some() {
             lines.push(format!("kraftd.http.listener={}", self.http_address(id)));
-            // The scenes read the API also in clusters with an authorizer.
+            // The system tests read the API also in clusters with an authorizer.
             lines.push("kraftd.http.anonymous=all".to_owned());
         }
         lines
     }
 
     /// Kafka wants three replicas for the offsets of consumers. With fewer brokers no group could
-    /// work, and `status` would rightly report that in every scene.
+    /// work, and `status` would rightly report that in every system test.
     fn offsets_line(&self) -> Option<String> {
         let brokers = self
             .ids(|node| node.roles != Roles::Controller && !node.is_spare)

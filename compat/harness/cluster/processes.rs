@@ -15,7 +15,7 @@ use crate::harness::{Kind, Server, kraftd, phrase, until_connects};
 /// A broker is unfenced when it logs this.
 pub(crate) const JAVA_STARTED: &str = "Kafka Server started";
 
-/// The name of the running test or scene, as a part of a file's name.
+/// The name of the running test or system test, as a part of a file's name.
 pub(crate) fn test_name() -> String {
     let thread = std::thread::current();
     thread.name().unwrap_or_default().replace(['/', ':'], "-")

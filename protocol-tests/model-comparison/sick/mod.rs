@@ -2,7 +2,7 @@
 //! in which a partition takes no `acks=all` writes.
 
 mod play;
-mod scene;
+mod scenario;
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use play::{Moment, play};
 
 use crate::controller::settings;
 use crate::play::{COMPARE_TICKS, Stage};
-use crate::scene::Variant;
+use crate::scenario::Variant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
@@ -87,12 +87,12 @@ fn picture(moments: &[Moment]) -> String {
 
 #[test]
 fn failover_is_worse_than_java_only_in_the_listed_exceptions() {
-    let strides = match std::env::var("TWIN_STEPS") {
+    let strides = match std::env::var("COMPARISON_STEPS") {
         Ok(_) => [1, 7, 3_001],
         Err(_) => [3, 307, 60_013],
     };
     let (java, mut tally) = (settings(&[(PROTECTIONS, "false")]), BTreeMap::new());
-    let scenes = [1, 2, 3].map(scene::scenes);
+    let scenarios = [1, 2, 3].map(scenario::scenarios);
     let variants = Variant::all().filter(|it| it.has_directory_ids && !it.allows_unclean);
     let variants = variants.flat_map(|it| [(it, false), (it, true)]);
     for (phase, (variant, has_login)) in variants.enumerate() {
@@ -100,7 +100,7 @@ fn failover_is_worse_than_java_only_in_the_listed_exceptions() {
         lines.extend((!has_login).then_some((COMPARE_MS, "0")));
         let kraftd = settings(&lines);
         let stage = Stage::new(variant, &java);
-        let all = scenes.iter().zip(strides);
+        let all = scenarios.iter().zip(strides);
         for steps in
             all.flat_map(|(all, stride)| all.iter().skip(1_877 * phase % stride).step_by(stride))
         {

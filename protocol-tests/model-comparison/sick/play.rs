@@ -1,4 +1,4 @@
-//! Plays one scene under steady writes, with Kafka's default times. A tick is two seconds.
+//! Plays one scenario under steady writes, with Kafka's default times. A tick is two seconds.
 
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::configs::own::stored_default;
@@ -9,11 +9,11 @@ use kraftd_core::types::log_end::{
     Details, LogEnd, LogEnds, LogQuery, NoLogEnd, QueryFailure, Wanted,
 };
 
-use super::scene::{Event, Step};
+use super::scenario::{Event, Step};
 use crate::broker::{Broker, Process};
 use crate::controller::Controller;
 use crate::play::Stage;
-use crate::scene::Action;
+use crate::scenario::Action;
 
 /// `replica.lag.time.max.ms`, and the time between a leader's checks.
 const LAG_TICKS: usize = 15;
@@ -86,7 +86,8 @@ struct Play<'a> {
     moments: [Vec<Moment>; 3],
 }
 
-/// The course of each partition. No scene may lose a message, or leave a well broker on the list.
+/// The course of each partition. No scenario may lose a message, or leave a well broker on the
+/// list.
 pub(super) fn play(stage: &Stage, settings: &Settings, steps: &[Step]) -> [Vec<Moment>; 3] {
     let (controller, brokers) = stage.cluster(settings);
     let mut play = Play {

@@ -1,4 +1,4 @@
-//! The scenes that begin with a sick broker.
+//! The scenarios that begin with a sick broker.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Event {
@@ -26,8 +26,8 @@ pub(super) type Step = (usize, Event, i32);
 /// Before a verdict, after one from samples, around a leader's request, and after a trial.
 const GAPS: [usize; 4] = [6, 20, 44, 70];
 
-/// All scenes of exactly so many steps.
-pub(super) fn scenes(length: usize) -> Vec<Vec<Step>> {
+/// All scenarios of exactly so many steps.
+pub(super) fn scenarios(length: usize) -> Vec<Vec<Step>> {
     use Event::*;
     let ailments = [
         HungDisk,
@@ -45,5 +45,5 @@ pub(super) fn scenes(length: usize) -> Vec<Vec<Step>> {
     let events = events.chain([(Cure, 1), (Failover, 1)]);
     let steps = events.flat_map(|(event, id)| GAPS.map(|gap| (gap, event, id)));
     let longer = |start: Vec<Step>| steps.clone().map(move |it| [&start[..], &[it]].concat());
-    scenes(length - 1).into_iter().flat_map(longer).collect()
+    scenarios(length - 1).into_iter().flat_map(longer).collect()
 }

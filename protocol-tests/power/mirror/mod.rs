@@ -15,7 +15,7 @@ use kraftd_storage::fs::SyncCallSite;
 
 use self::source::{Node, SOURCE};
 use super::download;
-use super::laws::{Verdict, law};
+use super::invariants::{Verdict, invariant};
 use super::memory::Memory;
 use super::sample::long_seeds;
 
@@ -65,7 +65,7 @@ impl Observer {
     fn follow(&mut self, node: &Node, memory: &Memory) -> Verdict {
         let (dir, image, _mounted) = (Path::new(COPY), node.image(), memory.mount());
         let log = self.catch_up().map_err(|it| it.text)?.published();
-        law(log.image == image, "the image differs")?;
+        invariant(log.image == image, "the image differs")?;
         let (mut follower, mut own) = (LogFollower::new(dir, log.log_start, &log), Vec::new());
         while let Ok(Read::Batches(batches)) = follower.read(&log) {
             own.extend(batches.iter().map(|it| it.bytes().clone()));
@@ -74,9 +74,9 @@ impl Observer {
             .batches
             .iter()
             .filter(|it| it.end_offset() > log.log_start);
-        law(batches.map(|it| it.bytes()).eq(&own), "the log differs")?;
+        invariant(batches.map(|it| it.bytes()).eq(&own), "the log differs")?;
         let past = past::load(dir, At::NEWEST, &mut |_, _| ()).map_err(|it| it.text)?;
-        law(
+        invariant(
             past.image == image && !past.lacks_records,
             "the files lead to another image",
         )

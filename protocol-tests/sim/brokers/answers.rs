@@ -13,7 +13,7 @@ use crate::shared::true_log::TrueLog;
 #[derive(Clone, Debug)]
 pub(crate) struct Answered {
     pub answer: LogAnswer,
-    /// For the laws: the messages of each partition at that moment.
+    /// For the invariants: the messages of each partition at that moment.
     pub logs: Vec<TrueLog>,
 }
 

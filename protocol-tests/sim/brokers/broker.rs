@@ -10,7 +10,7 @@ use super::ailment::Health;
 use super::metadata::Metadata;
 use super::replica::{Key, Replica, Role, min_isr};
 use crate::chance::any;
-use crate::laws::messages_never_lost;
+use crate::invariants::messages_never_lost;
 use crate::shared::requests::SPARED;
 
 /// The connections to the controller. Each has one request at a time.
@@ -173,10 +173,14 @@ impl Broker {
     }
 
     /// Ends the process. `clean_epoch`: its epoch after a controlled shutdown, else -1.
-    pub(crate) fn stop(&mut self, clean_epoch: i64, law: &mut messages_never_lost::Law) {
+    pub(crate) fn stop(
+        &mut self,
+        clean_epoch: i64,
+        invariant: &mut messages_never_lost::Invariant,
+    ) {
         (self.session, self.clean_epoch) = (None, clean_epoch);
         if clean_epoch < 0 {
-            law.stopped_uncleanly(self.id);
+            invariant.stopped_uncleanly(self.id);
         }
         for replica in self.replicas.values_mut() {
             replica.role = Role::Offline;
@@ -190,14 +194,14 @@ impl Broker {
     pub(crate) fn lose_tail(
         &mut self,
         rng: &mut SplitMix,
-        law: &mut messages_never_lost::Law,
+        invariant: &mut messages_never_lost::Invariant,
     ) -> bool {
         let mut has_lost = false;
         for (key, replica) in &mut self.replicas {
             let unflushed = (replica.log.len() - replica.flushed) as u64;
             if unflushed > 0 {
                 replica.truncate(replica.flushed + rng.below(unflushed) as usize);
-                law.tail_lost(*key, self.id, self.life, &replica.log);
+                invariant.tail_lost(*key, self.id, self.life, &replica.log);
                 has_lost = true;
             }
         }
@@ -205,28 +209,36 @@ impl Broker {
     }
 
     /// One of several registered directories fails. Returns whether it has such a directory.
-    pub(crate) fn lose_directory(&mut self, law: &mut messages_never_lost::Law) -> bool {
+    pub(crate) fn lose_directory(
+        &mut self,
+        invariant: &mut messages_never_lost::Invariant,
+    ) -> bool {
         let registered = self.metadata.image.broker(NodeId(self.id));
         let has_two = registered.is_some_and(|it| it.directories.len() > 1);
         if !has_two || !self.is_running() || self.failed.is_some() {
             return false;
         }
         let failed = *self.failed.insert(self.directories[0]);
-        law.stopped_uncleanly(self.id);
+        invariant.stopped_uncleanly(self.id);
         for (key, replica) in &mut self.replicas {
             if replica.directory == failed {
                 replica.truncate(0);
                 replica.role = Role::Offline;
-                law.replica_lost(*key, self.id, self.life);
+                invariant.replica_lost(*key, self.id, self.life);
             }
         }
         true
     }
 
     /// The broker is down, and gets empty disks.
-    pub(crate) fn lose_disks(&mut self, rng: &mut SplitMix, law: &mut messages_never_lost::Law) {
+    pub(crate) fn lose_disks(
+        &mut self,
+        rng: &mut SplitMix,
+        invariant: &mut messages_never_lost::Invariant,
+    ) {
         self.troubles.wiped = std::mem::take(&mut self.replicas).into_keys().collect();
-        (self.troubles.wiped.iter()).for_each(|key| law.replica_lost(*key, self.id, self.life));
+        (self.troubles.wiped.iter())
+            .for_each(|key| invariant.replica_lost(*key, self.id, self.life));
         self.directories.iter_mut().for_each(|it| *it = rng.uuid());
         (self.metadata, self.clean_epoch) = (Metadata::default(), -1);
     }

@@ -9,8 +9,8 @@ use kraftd_core::raft::{
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey};
 
+use crate::invariants::Invariants;
 use crate::journal::Journal;
-use crate::laws::Laws;
 
 /// More than any run writes.
 const LOST_RECORDS: i64 = 1 << 40;
@@ -95,7 +95,12 @@ impl Metadata {
         is_current && error == RaftError::None && !self.is_frozen
     }
 
-    pub(crate) fn fetched(&mut self, id: i32, response: FetchResponse, laws: &mut Laws) {
+    pub(crate) fn fetched(
+        &mut self,
+        id: i32,
+        response: FetchResponse,
+        invariants: &mut Invariants,
+    ) {
         if !self.learn(response.error, &response.hint) {
             return;
         }
@@ -104,23 +109,29 @@ impl Metadata {
         } else if let Some(end) = response.diverging {
             let is_shared = |it: &OffsetAndEpoch| it.epoch <= end.epoch && it.offset <= end.offset;
             let kept = self.log.ends().rev().find(is_shared).unwrap_or_default();
-            laws.committed.truncates(id, kept.offset, self.applied);
+            invariants
+                .committed
+                .truncates(id, kept.offset, self.applied);
             self.log.truncate(kept.offset);
         } else {
-            laws.logs.append(id, &mut self.log, response.records);
+            invariants.logs.append(id, &mut self.log, response.records);
             let committed = self
                 .log
                 .range(self.applied, Offset(response.high_watermark));
             if let Some(end) = committed.last() {
                 // With the same bytes, Java's replay is not in question here.
-                laws.committed.holds("the image of a broker", *end);
-                (self.applied, self.image) = (end.offset, laws.images.at(end.offset).clone());
+                invariants.committed.holds("the image of a broker", *end);
+                (self.applied, self.image) = (end.offset, invariants.images.at(end.offset).clone());
             }
         }
     }
 
     /// Returns whether it has loaded a snapshot.
-    pub(crate) fn fetched_part(&mut self, response: FetchSnapshotResponse, laws: &Laws) -> bool {
+    pub(crate) fn fetched_part(
+        &mut self,
+        response: FetchSnapshotResponse,
+        invariants: &Invariants,
+    ) -> bool {
         let is_valid = self.learn(response.error, &response.hint);
         let download = self.download.take().filter(|_| is_valid);
         let (Some((id, mut bytes)), Some(slice)) = (download, response.slice) else {
@@ -135,8 +146,9 @@ impl Metadata {
             return false;
         }
         self.image = replay(id, bytes.freeze());
-        laws.committed.holds("the snapshot of a broker", id);
-        laws.images
+        invariants.committed.holds("the snapshot of a broker", id);
+        invariants
+            .images
             .holds("the snapshot of a broker", id.offset, &self.image);
         (self.log, self.applied) = (Journal::new(id), id.offset);
         true

@@ -1,5 +1,5 @@
 //! What retention, DeleteRecords, compaction, crashes and operators do to the files of a replica.
-//! The messages stay in the model, so that the laws can read them.
+//! The messages stay in the model, so that the invariants can read them.
 
 use std::collections::BTreeSet;
 

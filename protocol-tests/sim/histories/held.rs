@@ -10,7 +10,7 @@ use kraftd_core::types::{Epoch, ErrorCode, Offset, OffsetAndEpoch, ReplicaKey};
 use super::voters::Voters;
 use crate::config::Config;
 use crate::host::key;
-use crate::laws::copies_kept;
+use crate::invariants::copies_kept;
 
 const HELD_ID: i32 = 100;
 const BYSTANDER_ID: i32 = 101;

@@ -1,5 +1,5 @@
 //! A static quorum grows from one voter, or all voters but one are formatted again. The empty ones
-//! start first. The laws of `world` assume one history, so these stories have their own small
+//! start first. The invariants of `world` assume one history, so these stories have their own small
 //! network, without messages.
 
 mod forks;
@@ -20,7 +20,7 @@ use self::voters::Voters;
 use crate::chance::pick;
 use crate::config::Config;
 use crate::host::{Host, formatted};
-use crate::laws::histories_apart;
+use crate::invariants::histories_apart;
 
 /// Adds the story to `trace`, and returns what it has excused.
 pub(crate) fn run(config: &Config, seed: u64, trace: &mut impl Hasher) -> Vec<&'static str> {
@@ -174,14 +174,14 @@ impl Voters {
 
     fn restart_with(&mut self, at: usize, choice: Choice) {
         self.hosts[at].disk.options.repair.keep_history = Some(choice);
-        self.law.frozen.retain(|it| *it != at);
+        self.invariant.frozen.retain(|it| *it != at);
         self.restart(at);
     }
 
     /// The option stays set. One voter may be down meanwhile, and return without the option.
     fn choose(&mut self, choice: Choice, running: usize, old: usize) {
         let kept = choice.node.0 as usize - 1;
-        let history = self.law.histories[&kept];
+        let history = self.invariant.histories[&kept];
         let logs = Vec::from_iter((0..running).map(|at| self.position(at)));
         let is_holder = |at: usize| (at < old) == (kept < old);
         let first = self.rng.below(running as u64) as usize;
@@ -231,11 +231,11 @@ impl Voters {
             }
         }
         self.until_all_commit("commits on the late voter");
-        let has_it = (0..running).all(|at| self.law.histories[&at] == history);
-        law!(
+        let has_it = (0..running).all(|at| self.invariant.histories[&at] == history);
+        invariant!(
             has_it,
             "{choice} was chosen, but the logs are {:?}",
-            self.law.histories
+            self.invariant.histories
         );
     }
 }

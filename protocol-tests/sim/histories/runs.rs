@@ -7,7 +7,7 @@ use std::hash::Hasher;
 use std::path::Path;
 
 use kraftd_core::image::Image;
-use kraftd_core::image::gap::EpochBump;
+use kraftd_core::image::epoch_bump::EpochBump;
 use kraftd_core::types::{OffsetAndEpoch, Timestamp, Uuid, majority};
 use kraftd_storage::MetaProperties;
 use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
@@ -19,7 +19,7 @@ use crate::cluster::CLUSTER;
 use crate::config::Config;
 use crate::disk::{ROOT, partition};
 use crate::host::{self, formatted};
-use crate::laws::runs_apart;
+use crate::invariants::runs_apart;
 use crate::shared::memory::Memory;
 
 /// What a voter starts on, the earliest log first.
@@ -151,7 +151,7 @@ impl Voters {
                 Directory::Run(number) => self.write_run(at, &runs[number], &image, source),
             }
         }
-        self.commits = Some(runs_apart::Law::after(end));
+        self.commits = Some(runs_apart::Invariant::after(end));
     }
 
     fn plan_run(&mut self, number: u128, written: Timestamp, source: OffsetAndEpoch) -> Run {
@@ -200,7 +200,7 @@ impl Voters {
         memory.write_back();
         drop(mounted);
         host.disk.memory = memory;
-        self.law.begins_at(at, run.id);
+        self.invariant.begins_at(at, run.id);
     }
 
     /// A voter that has started may be down while the next one starts, and a link may be slow.

@@ -1,7 +1,7 @@
 //! All voters but one are formatted again. That one has the metadata and responds, but does not
 //! show its log: it cannot connect to the others, and runs Kafka 3.9 or denies their requests.
 //!
-//! The law: no empty voter begins a second history beside it.
+//! The invariant: no empty voter begins a second history beside it.
 
 use std::hash::Hasher;
 
@@ -53,7 +53,7 @@ fn play(voters: &mut Voters) {
     }
     voters.wait(20_000);
     for raft in voters.hosts[1..].iter().filter_map(Host::raft) {
-        law!(
+        invariant!(
             raft.log_end() == Offset::ZERO,
             "a new cluster has started beside a running voter with records"
         );

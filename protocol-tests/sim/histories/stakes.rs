@@ -67,7 +67,7 @@ impl Voters {
             }
             self.wait(500);
         }
-        law!(false, "no topic on {brokers} brokers");
+        invariant!(false, "no topic on {brokers} brokers");
     }
 
     pub(super) fn fill_old_history(&mut self, stakes: Stakes) {
@@ -113,8 +113,8 @@ impl Voters {
 
     /// The decision must outlast restarts, also when the brokers are down by then.
     pub(super) fn go_on_without_the_old_voter(&mut self) {
-        let history = self.law.histories[&1];
-        law!(
+        let history = self.invariant.histories[&1];
+        invariant!(
             self.old_reach() == Some(HaltScope::Voter),
             "the quorum stops, and saves nothing"
         );
@@ -131,11 +131,11 @@ impl Voters {
         }
         self.kill(0);
         self.hosts[0].disk.memory = formatted(self.hosts[0].key, &self.config);
-        self.law.frozen.clear();
+        self.invariant.frozen.clear();
         self.restart(0);
         self.until_all_commit("commits on the emptied voter");
-        let histories = &self.law.histories;
-        law!(
+        let histories = &self.invariant.histories;
+        invariant!(
             histories.values().all(|own| *own == history),
             "the logs are {histories:?}"
         );

@@ -48,7 +48,7 @@ impl Voters {
     pub(super) fn format_one_as_standalone(&mut self) {
         let count = self.hosts.len();
         self.make_history(&Vec::from_iter(0..count));
-        let history = self.law.histories[&1];
+        let history = self.invariant.histories[&1];
         (0..count).for_each(|at| self.kill(at));
         self.wait(600);
         self.format_as_standalone(0);
@@ -74,7 +74,7 @@ impl Voters {
             self.restart(0);
             if has_topic {
                 self.wait(5_000);
-                law!(
+                invariant!(
                     self.hosts[0].is_active(),
                     "a sole voter with a topic has stopped"
                 );
@@ -92,7 +92,7 @@ impl Voters {
             self.until("commits beside the sole voter", |voters| {
                 let mut rafts = voters.hosts[1..].iter().filter_map(Host::raft);
                 rafts.all(|raft| {
-                    law!(
+                    invariant!(
                         raft.leader() != Some(voters.hosts[0].key.id),
                         "a voter follows it"
                     );
@@ -100,8 +100,8 @@ impl Voters {
                 })
             });
         }
-        law!(
-            (1..count).all(|at| self.law.histories[&at] == history),
+        invariant!(
+            (1..count).all(|at| self.invariant.histories[&at] == history),
             "the history is lost"
         );
     }

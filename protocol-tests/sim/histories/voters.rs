@@ -15,7 +15,7 @@ use kraftd_core::types::{
 use crate::brokers::broker::Broker;
 use crate::config::Config;
 use crate::host::{Host, LISTENER, resolve};
-use crate::laws::{histories_apart, liveness, runs_apart};
+use crate::invariants::{histories_apart, liveness, runs_apart};
 use crate::log::Trace;
 use crate::payloads;
 use crate::process::{Clock, Process, Start};
@@ -30,7 +30,7 @@ pub(super) struct Voters {
     pub config: Config,
     pub hosts: Vec<Host<()>>,
     pub rng: SplitMix,
-    pub law: histories_apart::Law,
+    pub invariant: histories_apart::Invariant,
     /// Each of these brokers registers with any active controller, and sends heartbeats.
     pub brokers: Vec<Broker>,
     /// In a static quorum, all voters advertise an address that does not work.
@@ -41,7 +41,7 @@ pub(super) struct Voters {
     pub may_leave: Vec<usize>,
     pub has_left: bool,
     /// Only after a move.
-    pub commits: Option<runs_apart::Law>,
+    pub commits: Option<runs_apart::Invariant>,
     /// Each message to the first voter takes so much longer.
     pub lag_ms: u64,
     /// The node that accepts connections, but can open none.
@@ -68,7 +68,7 @@ impl Voters {
                 .collect(),
             config,
             rng: SplitMix::new(seed),
-            law: histories_apart::Law::default(),
+            invariant: histories_apart::Invariant::default(),
             brokers: Vec::new(),
             advertises_in_vain: false,
             may_halt: None,
@@ -125,7 +125,7 @@ impl Voters {
         let image = match newest.filter(|_| self.commits.is_some()) {
             Some(id) => {
                 if opened.recovered.log_start == id.offset {
-                    self.law.begins_at(at, id);
+                    self.invariant.begins_at(at, id);
                 }
                 (load(host, id).expect("a valid snapshot").image, id.offset)
             }
@@ -150,7 +150,7 @@ impl Voters {
             image,
         };
         let process = host.process.insert(Box::new(Process::new(start, opened)));
-        self.law
+        self.invariant
             .starts(at, process.node.raft().is_halted_by_conflict());
         self.input(at, Event::WakeUp);
     }
@@ -288,12 +288,12 @@ impl Voters {
         process.node.step(now, event, &mut effects);
         self.trace
             .note(self.now, at, &[process.node.next_wakeup().0]);
-        if let Some(law) = &mut self.commits {
-            law.check(at, process.node.raft());
+        if let Some(invariant) = &mut self.commits {
+            invariant.check(at, process.node.raft());
         }
         for mut effect in effects {
             payloads::hash_effect(&effect, &mut self.trace);
-            self.law.effect(at, &effect);
+            self.invariant.effect(at, &effect);
             if self.advertises_in_vain {
                 check_addresses(&mut effect);
             }
@@ -398,7 +398,7 @@ impl Voters {
         if let Command::SaveQuorumState { state, .. } = &command
             && state.conflict.is_some_and(|it| it.kept.is_none())
         {
-            self.law.frozen.push(at);
+            self.invariant.frozen.push(at);
         }
         let (mounted, now) = (host.disk.memory.mount(), CLOCK.local(self.now));
         let (mut done, mut jobs) = (
@@ -468,7 +468,7 @@ fn check_addresses(effect: &mut Effect) {
         }
         _ => None,
     };
-    law!(
+    invariant!(
         host.as_deref() != Some(USELESS_HOST),
         "a leader has an address that does not work"
     );

@@ -1,6 +1,6 @@
-//! The laws of an operator who does what kraftd says (`world/advice/`).
+//! The invariants of an operator who does what kraftd says (`world/advice/`).
 //!
-//! | law | |
+//! | invariant | |
 //! |---|---|
 //! | no harm | no message is lost unless a remedy said so, and the safest remedy comes first |
 //! | a way out | every problem has a remedy, and following the remedies ends all problems |
@@ -27,7 +27,7 @@ use crate::clients::admin;
 const HARMLESS: [&str; 3] = ["0", "80", "84"];
 
 pub(crate) fn safest_first(remedies: &[Remedy]) {
-    law!(
+    invariant!(
         remedies.is_sorted_by_key(|it| it.may_lose as u8),
         "no harm: the order of {remedies:?}"
     );
@@ -41,7 +41,7 @@ pub(crate) fn no_harm(image: &Image, key: Key, lost: usize, is_erased: bool, ris
         MayLose::LastMessages => !is_erased,
         MayLose::Messages | MayLose::All => true,
     };
-    law!(
+    invariant!(
         lost == 0 || is_announced || is_unclean_allowed(image, name),
         "no harm: {name}-{} has lost {lost} messages, with {risk:?}; erased: {is_erased}",
         key.1
@@ -49,7 +49,7 @@ pub(crate) fn no_harm(image: &Image, key: Key, lost: usize, is_erased: bool, ris
 }
 
 pub(crate) fn has_remedy(finding: &Finding, remedies: &[Remedy]) {
-    law!(
+    invariant!(
         !remedies.is_empty(),
         "a way out: no remedy for {}",
         finding.text
@@ -58,7 +58,7 @@ pub(crate) fn has_remedy(finding: &Finding, remedies: &[Remedy]) {
 
 pub(crate) fn has_ended(has_ended: bool, findings: &[Finding]) {
     let texts = findings.iter().map(|it| (&it.text, &it.remedies));
-    law!(
+    invariant!(
         has_ended,
         "a way out: the remedies do not end {:?}",
         Vec::from_iter(texts)
@@ -121,7 +121,7 @@ pub(crate) fn accepted(
         .filter_map(|it| it.split(',').next());
     let is_accepted =
         matches!(answer, Answer::Controller(Ok(_))) && codes.all(|it| HARMLESS.contains(&it));
-    law!(
+    invariant!(
         is_accepted || has_changed,
         "accepted: {action:?} gets {text}"
     );
@@ -142,14 +142,14 @@ pub(crate) fn elected(
         };
         let topic = decided.topic_by_name(&case.partition.topic);
         let partition = topic.and_then(|topic| topic.partition(PartitionId(case.partition.index)));
-        law!(
+        invariant!(
             partition.is_some_and(|partition| partition.leader() == leader),
             "elect: {case:?}"
         );
         event = Some("excused a worse leader that was elected before the plan");
     }
 
-    law!(
+    invariant!(
         restored.changed_by_others.is_empty(),
         "elect: {cases:?} with {restored:?}"
     );
@@ -169,7 +169,7 @@ pub(crate) fn yes(image: &Image, id: i32, dead: &BTreeSet<i32>, min_isr: impl Fn
             .iter()
             .filter(|it| **it != id && !dead.contains(it))
             .count();
-        law!(
+        invariant!(
             left >= min_isr(topic.name()).min(it.replicas().len()) || dead.contains(&id),
             "yes: broker {id} can stop, but {dead:?} are dead, and {}-{index} is {it:?}",
             topic.name()
@@ -183,7 +183,7 @@ pub(crate) fn blame(finding: &Finding, broken: &BTreeSet<i32>) {
         _ => None,
     });
     let mut named = finding.brokers.iter().copied().chain(suspects);
-    law!(
+    invariant!(
         finding.brokers.is_empty() || named.any(|id| broken.contains(&id)),
         "blame: {broken:?} are broken, but {finding:?}"
     );
@@ -195,7 +195,7 @@ pub(crate) type Values = BTreeMap<String, String>;
 pub(crate) fn no_third_value(now: &Values, [old, newest]: [&Values; 2]) {
     for key in now.keys().chain(newest.keys()) {
         let value = now.get(key);
-        law!(
+        invariant!(
             [old.get(key), newest.get(key)].contains(&value),
             "undo: {key} is {value:?} on the way"
         );
@@ -203,5 +203,5 @@ pub(crate) fn no_third_value(now: &Values, [old, newest]: [&Values; 2]) {
 }
 
 pub(crate) fn undone(now: &Values, old: &Values) {
-    law!(now == old, "undo: {now:?} instead of {old:?}");
+    invariant!(now == old, "undo: {now:?} instead of {old:?}");
 }

@@ -6,17 +6,17 @@ use kraftd_core::types::Ticket;
 
 /// The open requests with their nodes.
 #[derive(Debug, Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     open: BTreeMap<Ticket, usize>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn received(&mut self, ticket: Ticket, node: usize) {
         self.open.insert(ticket, node);
     }
 
     pub(crate) fn answered(&mut self, ticket: Ticket, node: usize) {
-        law!(
+        invariant!(
             self.open.remove(&ticket) == Some(node),
             "t{} is not open at {node}, or has two responses",
             ticket.0
@@ -34,6 +34,6 @@ impl Law {
 
     pub(crate) fn at_rest(&self, oldest: Ticket) {
         let stuck = self.open.first_key_value();
-        law!(self.is_done_before(oldest), "{stuck:?} got no response");
+        invariant!(self.is_done_before(oldest), "{stuck:?} got no response");
     }
 }

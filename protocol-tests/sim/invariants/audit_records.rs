@@ -14,8 +14,8 @@ pub(crate) fn holds(batch: &Batch, is_on: bool) -> u64 {
     for (offset, record) in batch.metadata_records() {
         let record = record.expect("a committed record can be decoded").record;
         if let Some(audit) = Audit::of(&record) {
-            law!(is_on && left == 0, "{audit:?} at {offset}");
-            law!(audit.records > 0, "{audit:?} at {offset}");
+            invariant!(is_on && left == 0, "{audit:?} at {offset}");
+            invariant!(audit.records > 0, "{audit:?} at {offset}");
             (found, left) = (found + 1, audit.records);
             continue;
         }
@@ -30,9 +30,9 @@ pub(crate) fn holds(batch: &Batch, is_on: bool) -> u64 {
             }
             _ => left > 0,
         };
-        law!(is_expected == (left > 0), "{record:?} at {offset}");
+        invariant!(is_expected == (left > 0), "{record:?} at {offset}");
         left = left.saturating_sub(1);
     }
-    law!(left == 0, "{left} records lack at {}", batch.end_offset());
+    invariant!(left == 0, "{left} records lack at {}", batch.end_offset());
     found
 }

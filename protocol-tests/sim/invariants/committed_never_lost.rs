@@ -13,13 +13,13 @@ use crate::journal::Journal;
 
 /// The committed log.
 #[derive(Debug, Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     log: Journal,
     /// The end of the records that were committed in each epoch.
     ends: BTreeMap<Epoch, Offset>,
 }
 
-impl Law {
+impl Invariant {
     /// A node with the log `view` reports a commit. Returns the batches that are new.
     pub(crate) fn reported(
         &mut self,
@@ -29,7 +29,7 @@ impl Law {
     ) -> Vec<OffsetAndEpoch> {
         let known = self.log.end().min(to.offset);
         // A later log start comes from a snapshot, which is checked when it is loaded.
-        law!(
+        invariant!(
             view.epoch_at(known) == self.log.epoch_at(known) || view.base() > known,
             "{node} has another history below {known}"
         );
@@ -38,13 +38,13 @@ impl Law {
             self.ends.insert(to.epoch, to.offset);
         }
         new_batches.iter().for_each(|end| self.log.push(*end));
-        law!(self.log.has(to), "{node}: no committed batch ends at {to}");
+        invariant!(self.log.has(to), "{node}: no committed batch ends at {to}");
         new_batches.to_vec()
     }
 
     /// A snapshot or an image contains only committed records.
     pub(crate) fn holds(&self, what: &str, end: OffsetAndEpoch) {
-        law!(
+        invariant!(
             self.log.has(end),
             "{what} ends at {end}, but the committed log has {:?} there and ends at {}",
             self.log.epoch_at(end.offset),
@@ -54,7 +54,7 @@ impl Law {
 
     /// The node with this id truncates its log to `end`, and knows of this commit offset.
     pub(crate) fn truncates(&self, id: i32, end: Offset, commit: Offset) {
-        law!(
+        invariant!(
             commit <= end,
             "node {id} truncates its log to {end}, below its high watermark {commit}"
         );
@@ -65,7 +65,7 @@ impl Law {
     pub(crate) fn leads(&self, node: usize, epoch: Epoch, view: &Journal) {
         let older = self.ends.range(..epoch).map(|(_, end)| *end);
         let end = older.max().unwrap_or(Offset::ZERO);
-        law!(
+        invariant!(
             view.epoch_at(end) == self.log.epoch_at(end),
             "{node} leads without the committed records below {end}: its log ends at {}",
             view.end()

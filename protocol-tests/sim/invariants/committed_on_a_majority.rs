@@ -20,7 +20,7 @@ pub(crate) fn holds<'a>(
         .iter()
         .filter(|voter| keys.iter().any(|key| is(&voter.key, key)))
         .count();
-    law!(
+    invariant!(
         durable * 2 > voters.len(),
         "{to} is reported, but only {durable} of {} voters have it on disk",
         voters.len()

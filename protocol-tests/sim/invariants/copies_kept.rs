@@ -42,7 +42,7 @@ pub(crate) fn holds(
         (_, Response::Fetch(fetch)) if !is_voter => is_empty_success(replica, fetch),
         (code, _) => code == ErrorCode::BrokerNotAvailable,
     };
-    law!(
+    invariant!(
         is_withheld && !changes_log && response.payload_bytes() == 0,
         "a replica with the last copy gets {response:?}"
     );
@@ -51,7 +51,7 @@ pub(crate) fn holds(
 /// The leader has the proof of node `id`, which must be dormant at `now` or must not.
 pub(crate) fn has_proof(leader: &Raft, id: NodeId, now: Instant, is_dormant: bool) {
     let dormant_nodes = leader.dormant_nodes(now);
-    law!(
+    invariant!(
         leader.held_nodes().contains(&id) && dormant_nodes.contains(&id) == is_dormant,
         "node {id} should have a proof with is_dormant={is_dormant}: {:?}, {dormant_nodes:?}",
         leader.held_nodes()
@@ -60,7 +60,7 @@ pub(crate) fn has_proof(leader: &Raft, id: NodeId, now: Instant, is_dormant: boo
 
 /// The response is for a voter that has sent its high watermark, and so will refuse to truncate.
 pub(crate) fn ends_voter(response: &Response) {
-    law!(
+    invariant!(
         matches!(response, Response::Fetch(fetch) if fetch.diverging.is_some()),
         "a voter that could elect itself keeps running after {response:?}"
     );
@@ -69,7 +69,7 @@ pub(crate) fn ends_voter(response: &Response) {
 /// The leader has got its first fetch from a later epoch, so it may have a successor.
 pub(crate) fn doubts_later_epoch(leader: &Raft) {
     let proofs = leader.proven_losses();
-    law!(
+    invariant!(
         proofs.is_empty(),
         "a leader that may be deposed stores {proofs:?}"
     );
@@ -77,7 +77,7 @@ pub(crate) fn doubts_later_epoch(leader: &Raft) {
 
 /// The response is for a replica that has given its copy up.
 pub(crate) fn serves(response: &Response) {
-    law!(
+    invariant!(
         matches!(response, Response::Fetch(fetch)
             if fetch.error == RaftError::None && fetch.leader.proven_losses.is_empty()),
         "a replica without lost records gets {response:?}"
@@ -86,7 +86,7 @@ pub(crate) fn serves(response: &Response) {
 
 /// The response is for a replica whose log diverges only after its high watermark.
 pub(crate) fn truncates(response: &Response) {
-    law!(
+    invariant!(
         matches!(response, Response::Fetch(fetch) if fetch.diverging.is_some()),
         "a replica with an uncommitted tail gets {response:?}"
     );
@@ -94,12 +94,12 @@ pub(crate) fn truncates(response: &Response) {
 
 /// The leader of `epoch` has responded to a flood of claims.
 pub(crate) fn survives_claims(leader: &Raft, epoch: Epoch) {
-    law!(
+    invariant!(
         leader.is_leader() && leader.epoch() == epoch,
         "a flood of claims has deposed the leader of {epoch}"
     );
     let count = leader.proven_losses().len();
-    law!(
+    invariant!(
         count <= ProvenLoss::COUNT_MAX,
         "a leader stores {count} claims"
     );

@@ -21,7 +21,7 @@ pub(crate) struct SilentCut {
 
 pub(crate) fn holds(node: usize, cut: &SilentCut) {
     let is_known = cut.is_of_java && (cut.has_later_batch || cut.leaves_one_voter);
-    law!(
+    invariant!(
         cut.end >= cut.synced_end && !is_known,
         "{node} does not notice a loss: {cut:?}"
     );
@@ -29,5 +29,5 @@ pub(crate) fn holds(node: usize, cut: &SilentCut) {
 
 /// A node whose log is damaged does not lead while the other voters are out of reach.
 pub(crate) fn waits_for_others(node: usize, has_led: bool) {
-    law!(!has_led, "{node} leads as the only voter of a damaged log");
+    invariant!(!has_led, "{node} leads as the only voter of a damaged log");
 }

@@ -1,8 +1,8 @@
 //! No election by kraftd erases a message that the Java controller's election would keep, unless
-//! the message has expired. This law has no exception.
+//! the message has expired. This invariant has no exception.
 //!
 //! `controller/logs_compared.rs` checks that a comparison ends with Kafka's choice, or with a
-//! rescue record that names it. So only a rescue can break this law.
+//! rescue record that names it. So only a rescue can break this invariant.
 
 use crate::shared::true_log::TrueLog;
 
@@ -15,7 +15,7 @@ pub(crate) fn holds<'a>(
 ) {
     for replica in replicas.into_iter().chain([choice]) {
         let erased = replica.erased_only_by(leader, choice);
-        law!(
+        invariant!(
             erased.is_empty(),
             "{replica:?} erases {erased:?}, because {leader:?} leads instead of {choice:?}"
         );

@@ -6,11 +6,11 @@ use kraftd_core::types::Epoch;
 
 /// Epoch and leader that must not change; `None` while there are other faults.
 #[derive(Debug, Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     expected: Option<(Epoch, usize)>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn begin(&mut self, epoch: Epoch, leader: usize) {
         self.expected = Some((epoch, leader));
     }
@@ -24,11 +24,11 @@ impl Law {
         let Some((expected, leader)) = self.expected else {
             return;
         };
-        law!(
+        invariant!(
             epoch <= expected,
             "{node} went from epoch {expected} to {epoch}"
         );
-        law!(
+        invariant!(
             node != leader || *role == RoleName::Leader,
             "{node} has a majority, but is {role}"
         );

@@ -14,7 +14,7 @@ const DISTANCE_MAX: i32 = 10_001;
 pub(crate) fn enters(node: usize, (top, epoch): (Epoch, Epoch), now: Timestamp, voters: usize) {
     let allowed_s = if voters < 3 { 2 * YEAR_S } else { 1 };
     let ahead_s = (epoch.time().0 - now.0) / 1_000;
-    law!(
+    invariant!(
         ahead_s <= allowed_s || epoch.0 <= top.0.saturating_add(DISTANCE_MAX),
         "{node} jumps from {top} to {epoch}, which is {ahead_s} s ahead of the true time"
     );
@@ -24,7 +24,7 @@ pub(crate) fn enters(node: usize, (top, epoch): (Epoch, Epoch), now: Timestamp, 
 pub(crate) fn record(record: &Record, epoch: Epoch) {
     if let Record::Partition(it) = record {
         let highest = it.leader_epoch.max(it.partition_epoch);
-        law!(
+        invariant!(
             highest <= epoch.0.saturating_add(10 * DISTANCE_MAX),
             "the leader of {epoch} skips too far: {record:?}"
         );

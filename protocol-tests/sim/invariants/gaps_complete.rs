@@ -8,14 +8,14 @@ use kraftd_core::records::Record;
 use kraftd_core::types::Epoch;
 
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// The epochs of leaders without proof, until they have a committed batch.
     unproven: BTreeSet<Epoch>,
     /// The epoch that all partitions must reach before the next decision.
     floor: Option<Epoch>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn leads_unproven(&mut self, epoch: Epoch) {
         self.unproven.insert(epoch);
     }
@@ -40,7 +40,7 @@ impl Law {
         };
         let floor = self.floor.take_if(|_| is_decision)?;
         let count = unskipped(before, floor);
-        law!(
+        invariant!(
             count == 0,
             "{count} partitions are below epoch {floor} at {record:?}"
         );

@@ -2,7 +2,7 @@
 //! held broker is in the ISR or the ELR, a replica outside of both leads only with all its
 //! messages.
 //!
-//! The models in `controller/` know no holds, so this law replaces them once a script holds a
+//! The models in `controller/` know no holds, so this invariant replaces them once a script holds a
 //! broker. `messages_never_lost` still applies.
 
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use kraftd_core::types::PartitionId;
 use super::messages_never_lost::Logs;
 
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// Whether a script has held a broker in this run.
     pub has_begun: bool,
     /// The brokers whose proofs a majority of the voters has stored.
@@ -23,7 +23,7 @@ pub(crate) struct Law {
     pub running: BTreeSet<i32>,
 }
 
-impl Law {
+impl Invariant {
     /// Checks a committed record against the image before it. Returns an event to count.
     pub(crate) fn record(
         &self,
@@ -33,7 +33,7 @@ impl Law {
     ) -> Option<&'static str> {
         if let Record::BrokerRegistrationChange(change) = record {
             let id = change.broker_id;
-            law!(
+            invariant!(
                 change.fenced <= 0 || !self.running.contains(&id),
                 "the hold of broker {id} fences it"
             );
@@ -45,14 +45,14 @@ impl Law {
         let found = before.partition(change.topic_id, PartitionId(change.partition_id))?;
         let old = found.state;
         let leader = change.leader;
-        law!(
+        invariant!(
             leader != -1 || !self.running.contains(&old.leader()),
             "a hold deposes the leader of {old:?}"
         );
         if leader < 0 || leader == old.leader() {
             return None;
         }
-        law!(
+        invariant!(
             !self.held.contains(&leader),
             "the held broker {leader} is elected for {old:?}"
         );
@@ -69,7 +69,7 @@ impl Law {
         // All members have the acknowledged messages, so Kafka could elect any of them.
         let key = (change.topic_id, change.partition_id);
         let has_all_of = |id: &&i32| logs(leader, key).starts_with(logs(**id, key));
-        law!(
+        invariant!(
             skipped.iter().any(has_all_of),
             "broker {leader} erases messages of the held brokers {skipped:?} in {old:?}"
         );

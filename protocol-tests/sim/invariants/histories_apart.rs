@@ -21,14 +21,14 @@ pub(crate) fn choice_applied(
         true => after == before || epoch != chosen_epoch,
         false => end == Offset::ZERO,
     };
-    law!(
+    invariant!(
         is_right,
         "the choice turns the log {before:?} into {after:?}; holder: {is_holder}"
     );
 }
 
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// The history of each batch: a number for the first record of its log.
     origins: BTreeMap<Vec<u8>, usize>,
     /// The same of each node's log.
@@ -37,9 +37,9 @@ pub(crate) struct Law {
     pub frozen: Vec<usize>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn starts(&self, node: usize, is_frozen: bool) {
-        law!(
+        invariant!(
             is_frozen || !self.frozen.contains(&node),
             "{node} has forgotten its mark"
         );
@@ -78,7 +78,7 @@ impl Law {
             Effect::Publish(published) => published.is_active,
             _ => false,
         };
-        law!(
+        invariant!(
             !takes_part || !self.frozen.contains(&node),
             "{node} has a mark, but does {effect:?}"
         );
@@ -95,7 +95,7 @@ impl Law {
             .origins
             .entry(batch.bytes().to_vec())
             .or_insert(history);
-        law!(
+        invariant!(
             own.is_none_or(|it| it == origin),
             "{node} joins two histories at {}",
             batch.base_offset()

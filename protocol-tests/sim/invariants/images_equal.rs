@@ -11,7 +11,7 @@ use kraftd_core::records::control::ControlRecord as Wire;
 use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
 use kraftd_core::types::{Offset, Uuid};
 
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// The image below each offset.
     images: Vec<Image>,
     /// The record at each offset; a NoOp stands for a control record.
@@ -20,7 +20,7 @@ pub(crate) struct Law {
     voters: BTreeMap<Offset, Vec<(i32, Uuid)>>,
 }
 
-impl Default for Law {
+impl Default for Invariant {
     fn default() -> Self {
         Self {
             images: vec![Image::empty()],
@@ -30,7 +30,7 @@ impl Default for Law {
     }
 }
 
-impl Law {
+impl Invariant {
     /// Replays the next committed batch. `each` gets a record with the images before and after it.
     /// Returns whether the batch is about more than quotas.
     pub(crate) fn replay(
@@ -52,7 +52,7 @@ impl Law {
             let record = &written.record;
             let mut image = self.newest().clone();
             let replayed = image.replay(record, offset);
-            law!(replayed.is_ok(), "{record:?} at {offset}: {replayed:?}");
+            invariant!(replayed.is_ok(), "{record:?} at {offset}: {replayed:?}");
             each(self.newest(), record, &image);
             is_relevant |= !matches!(record, Record::NoOp(_) | Record::ClientQuota(_));
             self.images.push(image);
@@ -60,7 +60,7 @@ impl Law {
         }
         if is_relevant {
             let checked = self.newest().check();
-            law!(checked.is_ok(), "at {}: {checked:?}", batch.end_offset());
+            invariant!(checked.is_ok(), "at {}: {checked:?}", batch.end_offset());
         }
         is_relevant
     }
@@ -84,7 +84,7 @@ impl Law {
     /// The committed image below `end`.
     pub(crate) fn at(&self, end: Offset) -> &Image {
         let image = self.images.get(end.0 as usize);
-        law!(image.is_some(), "an image at {end}, which is not committed");
+        invariant!(image.is_some(), "an image at {end}, which is not committed");
         self.images[end.0 as usize].without_open_transaction()
     }
 
@@ -105,7 +105,7 @@ impl Law {
     /// `what` has this image at `end`.
     pub(crate) fn holds(&self, what: &str, end: Offset, image: &Image) {
         let expected = self.at(end);
-        law!(
+        invariant!(
             image == expected,
             "{what} differs from the log at {end}: {:?}",
             differences(image, expected)
@@ -121,7 +121,7 @@ impl Law {
             _ => None,
         });
         let expected = self.voters.range(..=end).next_back().map(|(_, keys)| keys);
-        law!(
+        invariant!(
             found.as_ref() == expected,
             "a snapshot at {end} has the voters {found:?}, but the log {expected:?}"
         );

@@ -16,7 +16,7 @@ pub(crate) fn holds(image: &Image) {
     } in image.partitions()
     {
         let (leader, isr, name) = (partition.leader(), partition.isr(), topic.name());
-        law!(
+        invariant!(
             leader < 0 || (isr.contains(&leader) && is_unfenced(leader)),
             "{leader} leads {name}-{index} with the ISR {isr:?}: {:?}",
             image.broker(NodeId(leader))
@@ -25,13 +25,13 @@ pub(crate) fn holds(image: &Image) {
             .directory_of(leader)
             .filter(|_| name.starts_with(SPARED));
         let broker = image.broker(NodeId(leader));
-        law!(
+        invariant!(
             broker
                 .zip(directory)
                 .is_none_or(|(it, directory)| it.has_online_dir(directory)),
             "{leader} leads {name}-{index} in a failed directory: {partition:?}"
         );
-        law!(
+        invariant!(
             isr.len() <= 1 || isr.iter().all(|id| is_unfenced(*id)),
             "{name}-{index} has a fenced broker in the ISR {isr:?}"
         );

@@ -11,7 +11,7 @@ pub(crate) const TAKEOVER_MS: u64 = 5_000;
 pub(crate) const LASTING_MS: u64 = 30_000;
 
 pub(crate) fn took_over(node: usize, before: Epoch, after: Epoch) {
-    law!(
+    invariant!(
         after == before.next(),
         "{node} needed the epochs from {before} to {after} to take over"
     );

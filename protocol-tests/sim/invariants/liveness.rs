@@ -4,9 +4,9 @@
 
 /// Fails if the time limit is exceeded.
 pub(crate) fn in_time(what: &str, kept: bool, state: impl FnOnce() -> String) {
-    law!(kept, "not in time: {what}; {}", state());
+    invariant!(kept, "not in time: {what}; {}", state());
 }
 
 pub(crate) fn halts(node: usize, is_excused: bool, reason: &str) {
-    law!(is_excused, "{node} cannot run: {reason}");
+    invariant!(is_excused, "{node} cannot run: {reason}");
 }

@@ -12,23 +12,23 @@ use crate::journal::Journal;
 
 /// Every batch that was ever appended, by its end, with the end of the batch before it.
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     batches: BTreeMap<OffsetAndEpoch, (OffsetAndEpoch, Batch)>,
 }
 
-impl Law {
+impl Invariant {
     /// The node with this id appends batches to its log.
     pub(crate) fn append(&mut self, id: i32, log: &mut Journal, mut bytes: Bytes) {
         while let Some(batch) = Batch::take_from(&mut bytes).expect("valid batches") {
             let (offset, epoch, before) = (batch.end_offset(), batch.epoch(), log.last());
             let end = OffsetAndEpoch { offset, epoch };
-            law!(
+            invariant!(
                 batch.base_offset() == before.offset,
                 "node {id} appends {end} after {before}"
             );
             let known = self.batches.entry(end);
             let known = known.or_insert_with(|| (before, batch.clone()));
-            law!(
+            invariant!(
                 known.0 == before && known.1.bytes() == batch.bytes(),
                 "node {id} has another history up to {end}"
             );
@@ -45,7 +45,7 @@ impl Law {
         let mut ends = Vec::new();
         while end.offset > start {
             let known = self.batches.get(&end);
-            law!(known.is_some(), "no node has ever appended {end}");
+            invariant!(known.is_some(), "no node has ever appended {end}");
             ends.push(end);
             end = self.batches[&end].0;
         }

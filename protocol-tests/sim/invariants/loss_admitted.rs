@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_core::image::gap::first_producer_id;
+use kraftd_core::image::epoch_bump::first_producer_id;
 use kraftd_core::types::{Epoch, OffsetAndEpoch};
 
 use crate::journal::Journal;
@@ -17,7 +17,7 @@ pub(crate) struct Lost {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// At some time the sound voters were no majority, or a controller was given up.
     is_excused: bool,
     lost: Vec<Lost>,
@@ -25,23 +25,23 @@ pub(crate) struct Law {
     unproven: BTreeSet<Epoch>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn excuse(&mut self) {
         self.is_excused = true;
     }
 
     pub(crate) fn survey_is_valid(&self, node: usize) {
-        law!(self.is_excused, "{node} jumps beside a sound majority");
+        invariant!(self.is_excused, "{node} jumps beside a sound majority");
     }
 
     pub(crate) fn forfeit(&mut self, lost: Lost) {
-        law!(self.is_excused, "the loss of a minority took {lost:?}");
+        invariant!(self.is_excused, "the loss of a minority took {lost:?}");
         self.lost.push(lost);
     }
 
     /// A leader reports that a replica has proven a loss.
     pub(crate) fn is_proven(&self, node: usize) {
-        law!(
+        invariant!(
             !self.lost.is_empty(),
             "{node} reports a loss, but there is none"
         );
@@ -56,11 +56,11 @@ impl Law {
         };
         for lost in self.lost.iter().filter(is_missing) {
             let mut admitted = self.unproven.range(lost.committed_in.next()..=epoch);
-            law!(
+            invariant!(
                 admitted.next().is_some(),
                 "{node} leads {epoch} without {lost:?}, and no leader has said so"
             );
-            law!(
+            invariant!(
                 first_producer_id(epoch) > first_producer_id(lost.committed_in),
                 "{node} gives out the producer ids of {lost:?} again in {epoch}"
             );

@@ -16,9 +16,9 @@
 //! * A replica that has answered a query can take the place of such a leader, also on a new disk.
 //!   `overrulings_proven.rs` judges that election.
 //!
-//! The law counts such stops over the whole run, and such a change until the ISR has its minimum
-//! again. A request counts for its partitions, in the epoch of its controller. The law starts anew
-//! after a loss of committed metadata.
+//! The invariant counts such stops over the whole run, and such a change until the ISR has its
+//! minimum again. A request counts for its partitions, in the epoch of its controller. The
+//! invariant starts anew after a loss of committed metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +65,7 @@ struct Truth {
 }
 
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     partitions: BTreeMap<Key, Truth>,
     /// The epochs of the controllers that got a request for an unclean election, each with the
     /// topic and index of a requested partition. `None` stands for all.
@@ -74,7 +74,7 @@ pub(crate) struct Law {
     unclean_stops: BTreeSet<i32>,
 }
 
-impl Law {
+impl Invariant {
     /// The leader of `epoch` raises its high watermark to the end of `log`.
     pub(crate) fn acknowledge(&mut self, key: Key, epoch: i32, log: &[Message]) {
         let truth = self.partitions.entry(key).or_default();
@@ -83,7 +83,7 @@ impl Law {
         }
         let known = &mut truth.acknowledged;
         let shared = known.len().min(log.len());
-        law!(
+        invariant!(
             known[..shared] == log[..shared],
             "the leader of {key:?} in epoch {epoch} acknowledges {log:?} instead of {known:?}"
         );
@@ -256,7 +256,7 @@ impl Law {
         let stops = stops.filter(|id| self.unclean_stops.contains(id)).count();
         let has_cause = !has_lost || stops >= min_isr(before, name, old);
         let is_last = old.last_known_elr() == [only] || last_known == [only];
-        law!(
+        invariant!(
             (is_last || truth.is_compared(old, only))
                 && (has_cause || truth.is_reconfigured || truth.lacks_elr),
             "{name}-{} has an unclean election after {stops} unclean stops: {old:?} to {new:?}",
@@ -278,7 +278,7 @@ impl Law {
         let eligible = partition.elr().iter();
         let eligible = eligible.filter(|id| !truth.doubtful.contains(id));
         for id in partition.isr().iter().chain(eligible) {
-            law!(
+            invariant!(
                 truth.lost.contains_key(id) || logs(*id, key).starts_with(&truth.acknowledged),
                 "broker {id} has {} messages of {key:?}, but not the {} acknowledged ones: \
                  {partition:?}, {:?}",
@@ -368,7 +368,7 @@ impl Truth {
         } else if could_erase && !is_unclean_allowed(image, topic.name()) {
             self.blank.extend(old.replicas().iter().filter(is_blank));
         }
-        law!(
+        invariant!(
             !self.blank.contains(&new.leader()) || self.is_compared(old, new.leader()),
             "a replaced disk leads {key:?}: {old:?} to {new:?}"
         );

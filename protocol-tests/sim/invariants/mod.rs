@@ -1,5 +1,5 @@
 //! Invariants that are checked after every event, one in each file. Those in the folders are about
-//! single decisions. A broken law ends the run.
+//! single decisions. A broken invariant ends the run.
 
 pub(crate) mod advice_followed;
 pub(crate) mod answered_once;
@@ -43,30 +43,30 @@ pub(crate) mod writes_survive;
 
 pub(crate) use crate::log::Counts;
 
-/// The laws with their state.
+/// The invariants with their state.
 #[derive(Default)]
-pub(crate) struct Laws {
-    pub answered: answered_once::Law,
-    pub commit: commit_monotonic::Law,
-    pub committed: committed_never_lost::Law,
-    pub gaps: gaps_complete::Law,
-    pub guard: shutdowns_guarded::Law,
-    pub holds: held_brokers_skipped::Law,
-    pub images: images_equal::Law,
-    pub leaders: one_leader_an_epoch::Law,
-    pub listed: only_sick_listed::Law,
-    pub logs: log_matching::Law,
-    pub losses: loss_admitted::Law,
-    pub messages: messages_never_lost::Law,
-    pub numbers: numbers_unique::Law,
-    pub settings: settings_kept::Law,
-    pub sick: works_while_sick::Law,
-    pub stable: epoch_stable::Law,
+pub(crate) struct Invariants {
+    pub answered: answered_once::Invariant,
+    pub commit: commit_monotonic::Invariant,
+    pub committed: committed_never_lost::Invariant,
+    pub gaps: gaps_complete::Invariant,
+    pub guard: shutdowns_guarded::Invariant,
+    pub holds: held_brokers_skipped::Invariant,
+    pub images: images_equal::Invariant,
+    pub leaders: one_leader_an_epoch::Invariant,
+    pub listed: only_sick_listed::Invariant,
+    pub logs: log_matching::Invariant,
+    pub losses: loss_admitted::Invariant,
+    pub messages: messages_never_lost::Invariant,
+    pub numbers: numbers_unique::Invariant,
+    pub settings: settings_kept::Invariant,
+    pub sick: works_while_sick::Invariant,
+    pub stable: epoch_stable::Invariant,
     pub voter_sets: consensus::voter_sets::History,
-    pub votes: votes_durable::Law,
+    pub votes: votes_durable::Invariant,
 }
 
-impl Laws {
+impl Invariants {
     pub(crate) fn new(config: &crate::config::Config) -> Self {
         let voters = crate::host::voters(config).into_iter().map(|it| it.key);
         Self {

@@ -12,7 +12,7 @@ use kraftd_core::records::Record;
 use kraftd_core::types::{Epoch, PartitionId, Uuid};
 
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// The end of each acknowledged block by its start.
     producer_ids: BTreeMap<i64, i64>,
     /// The incarnation of each broker and epoch.
@@ -23,11 +23,11 @@ pub(crate) struct Law {
     lost_in: Epoch,
 }
 
-impl Law {
+impl Invariant {
     /// A reply has this block.
     pub(crate) fn producer_ids(&mut self, start: i64, end: i64) {
         let before = self.producer_ids.range(..end).next_back();
-        law!(
+        invariant!(
             before.is_none_or(|(_, other_end)| *other_end <= start),
             "the producer ids {start}..{end} overlap with {before:?}"
         );
@@ -47,7 +47,7 @@ impl Law {
                 let mut later = self
                     .incarnations
                     .range((it.broker_id, it.broker_epoch + 1)..);
-                law!(
+                invariant!(
                     known == it.incarnation_id
                         && later.next().is_none_or(|((id, _), _)| *id != it.broker_id),
                     "{it:?} has the epoch of another incarnation, or a lower one"
@@ -63,13 +63,13 @@ impl Law {
             Some((it.leader(), it.leader_epoch(), it.partition_epoch()))
         };
         if let (Some(old), Some(new)) = (state(before), state(after)) {
-            law!(
+            invariant!(
                 new.1 >= old.1 + i32::from(new.0 != old.0) && new.2 > old.2,
                 "leader, leader epoch and partition epoch go from {old:?} to {new:?}: {record:?}"
             );
             if new.1 > old.1 && new.1 < Epoch::JUMP.0 && epoch > self.lost_in {
                 let highest = self.leader_epochs.insert((topic, index), new.1);
-                law!(
+                invariant!(
                     highest < Some(new.1),
                     "{record:?} repeats an epoch up to {highest:?}"
                 );

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::configs::own::stored_default;
-use kraftd_core::controller::safeguards::BrokerList;
+use kraftd_core::controller::protections::BrokerList;
 use kraftd_core::image::Image;
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd_core::records::Record;
@@ -40,7 +40,7 @@ pub(crate) struct Alibis {
 
 /// The last time of each symptom.
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// By follower and leader.
     failed_fetches: BTreeMap<(i32, i32), u64>,
     /// The same, if the fetch did not arrive.
@@ -50,7 +50,7 @@ pub(crate) struct Law {
     kept_fenced: BTreeSet<i32>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn fetch_failed(&mut self, pair: (i32, i32), is_cut: bool, now: u64) {
         self.failed_fetches.insert(pair, now);
         self.cut_links.extend(is_cut.then_some((pair, now)));
@@ -113,7 +113,7 @@ impl Law {
             }
             Record::BrokerRegistrationChange(it) if it.fenced < 0 => {
                 let id = it.broker_id;
-                law!(
+                invariant!(
                     !self.kept_fenced.contains(&id),
                     "{id} is unfenced, but hangs"
                 );

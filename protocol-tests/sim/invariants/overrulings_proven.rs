@@ -1,5 +1,5 @@
 //! Another replica than Kafka's choice leads only if the proof holds for the true logs.
-//! This law has no exception. It reads the messages, not the numbers in the brokers' answers.
+//! This invariant has no exception. It reads the messages, not the numbers in the brokers' answers.
 //! Nor does a replica lead whose hole the last shared message or the sizes of the logs reveal.
 //!
 //! In return, a replica that plainly has all messages of the leader and more is not ignored.
@@ -8,11 +8,11 @@ use crate::shared::true_log::TrueLog;
 
 /// Returns an event to count.
 pub(crate) fn holds(leader: &TrueLog, choice: &TrueLog) -> &'static str {
-    law!(
+    invariant!(
         leader.replaces(choice),
         "{leader:?} replaces {choice:?} without a proof"
     );
-    law!(
+    invariant!(
         !has_evident_hole(leader, choice),
         "{leader:?} replaces {choice:?} despite its hole"
     );
@@ -60,7 +60,7 @@ pub(crate) fn is_no_better(other: &TrueLog, leader: &TrueLog) {
     let is_plain = |log: &TrueLog| {
         log.start == 0 && !log.is_compacted && log.entries.iter().all(|entry| !entry.is_unseen)
     };
-    law!(
+    invariant!(
         !(is_plain(other) && is_plain(leader) && other.replaces(leader)) || has_any_gap(other),
         "{leader:?} leads, and erases messages of {other:?}"
     );

@@ -13,7 +13,7 @@ use crate::journal::Journal;
 
 /// `segment` is the last one in the directory.
 pub(crate) fn appended(node: usize, batch: &[u8], segment: &[u8]) {
-    law!(
+    invariant!(
         segment.ends_with(batch),
         "{node} reports an append to a file that its directory does not have"
     );
@@ -49,7 +49,7 @@ pub(crate) fn needs_option(
         Replaced::File(_) | Replaced::Directory => is_vote_covered && is_cutting,
     };
     let is_noticed = is_vote_covered && is_log_covered;
-    law!(
+    invariant!(
         is_noticed || is_at_limit,
         "{node} had {old:?} and a log up to {}, but finds {new:?} and {} after {replaced:?}",
         disk.durable.last(),

@@ -12,7 +12,7 @@ struct Images<'a>(&'a [Image]);
 
 impl Images<'_> {
     fn show(&self, claim: &dyn std::fmt::Debug, is_true: impl Fn(&Image) -> bool) {
-        law!(
+        invariant!(
             self.0.iter().rev().any(is_true),
             "no committed image shows {claim:?}"
         );
@@ -22,7 +22,7 @@ impl Images<'_> {
 pub(crate) fn has_valid_records(request: &Request, reply: &Result<Reply, ApiError>) {
     if let Err(error) = reply {
         let is_about_record = error.message.iter().any(|it| it.contains("record"));
-        law!(
+        invariant!(
             error.code != ErrorCode::UnknownServerError || !is_about_record,
             "{error}: {request:?}"
         );

@@ -6,7 +6,8 @@
 //! * While the node leads, the response leaves before the limit only if each active broker has the
 //!   commit, or has missed the limit before.
 //!
-//! The laws in `controller/` check that a response is sent or held at its commit, and its content.
+//! The invariants in `controller/` check that a response is sent or held at its commit, and its
+//! content.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +34,7 @@ struct Held {
 
 /// The held responses of one process.
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     held: BTreeMap<Ticket, Held>,
     /// The brokers that have lacked a commit at its limit.
     late_brokers: BTreeSet<NodeId>,
@@ -41,7 +42,7 @@ pub(crate) struct Law {
     shown_commits: BTreeMap<NodeId, Offset>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn holds(&self, ticket: Ticket) -> bool {
         self.held.contains_key(&ticket)
     }
@@ -65,7 +66,7 @@ impl Law {
         let is_forwarded_admin_request = matches!(request,
             Request::Controller { context, request, .. }
                 if context.forwarded && request.is_administrative());
-        law!(
+        invariant!(
             is_forwarded_admin_request && published.end > from && limit_ms > 0,
             "the response to {request:?} waits for the brokers"
         );
@@ -96,7 +97,7 @@ impl Law {
         counts: &mut Counts,
     ) {
         let held = self.held.remove(&ticket).expect("the caller has checked");
-        law!(
+        invariant!(
             held.response == format!("{response:?}"),
             "the response {} to a committed write has become {response:?}",
             held.response
@@ -118,7 +119,7 @@ impl Law {
             AT_THE_LIMIT
         } else {
             let lacking = BTreeSet::from_iter(held.brokers.iter().copied().filter(lacks_commit));
-            law!(
+            invariant!(
                 lacking.is_subset(&self.late_brokers),
                 "a response has left before the brokers {lacking:?} had the commit {}",
                 held.end
@@ -131,7 +132,7 @@ impl Law {
     /// The node has handled all available events.
     pub(crate) fn settled(&self, node: &Node, now: Instant) {
         for held in self.held.values() {
-            law!(
+            invariant!(
                 now < held.limit && node.next_wakeup() <= held.limit && node.published().is_active,
                 "the response {} is held at {now:?}, with the limit {:?}",
                 held.response,
@@ -142,6 +143,6 @@ impl Law {
 
     /// The process ends without a crash.
     pub(crate) fn stops(&self) {
-        law!(self.held.is_empty(), "a shutdown has lost a held response");
+        invariant!(self.held.is_empty(), "a shutdown has lost a held response");
     }
 }

@@ -4,14 +4,14 @@
 use kraftd_core::raft::Raft;
 use kraftd_core::types::{Epoch, Offset};
 
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// The end of the log from which the move took the metadata.
     source_end: Offset,
     /// The newest record that was committed since.
     committed: Option<(Epoch, Offset)>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) const fn after(source_end: Offset) -> Self {
         Self {
             source_end,
@@ -25,7 +25,7 @@ impl Law {
             return;
         }
         if let Some((epoch, last)) = self.committed.filter(|(epoch, _)| *epoch <= raft.epoch()) {
-            law!(
+            invariant!(
                 (raft.log_start()..raft.log_end()).contains(&last) && raft.epoch_of(last) == epoch,
                 "{node} leads without the committed record {last} of epoch {epoch}"
             );

@@ -1,5 +1,5 @@
-//! A live topic loses a setting only if a client has asked to change that topic's settings. The law
-//! reads each committed record, so it also sees a deletion that a failover has cut short.
+//! A live topic loses a setting only if a client has asked to change that topic's settings. The
+//! invariant reads each committed record, so it also sees a deletion that a failover has cut short.
 
 use std::collections::BTreeSet;
 
@@ -9,11 +9,11 @@ use kraftd_core::image::configs::TOPIC;
 use kraftd_core::records::Record;
 
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     altered: BTreeSet<String>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn requested(&mut self, request: &Request) {
         match request {
             Request::AlterConfigs(body) => {
@@ -34,7 +34,7 @@ impl Law {
             && setting.value.is_none()
         {
             let name = &setting.resource_name;
-            law!(
+            invariant!(
                 before.topic_by_name(name).is_none() || self.altered.contains(name),
                 "the live topic {name} loses {}",
                 setting.name

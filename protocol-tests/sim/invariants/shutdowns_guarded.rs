@@ -31,7 +31,7 @@ struct Contact {
 }
 
 #[derive(Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// Brokers with a symptom, which need not count as in sync.
     pub suspects: Vec<i32>,
     /// Hung, unreachable or listed brokers, whose stop is the cure.
@@ -52,7 +52,7 @@ const fn at_least(ms: u64) -> u64 {
     ms * 97 / 100
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn configure(&mut self, settings: &mut Settings, limit_ms: u64) {
         (self.limit_ms, self.session_ms) = (limit_ms, settings.session_timeout_ms);
         if self.is_on() {
@@ -124,14 +124,14 @@ impl Law {
                     .all(|other| is_fine(found.state, *other))
             })
         };
-        law!(
+        invariant!(
             images.iter().any(|it| has_cause(it, true)),
             "{id} is held without a cause"
         );
         let is_excused = !images.iter().any(|it| has_cause(it, false));
         let since = *self.contacts.get_mut(&beat)?.held_since.get_or_insert(now);
         let waited = at_least(arrived.saturating_sub(since));
-        law!(waited <= self.limit_ms, "{id} is held for {waited} ms");
+        invariant!(waited <= self.limit_ms, "{id} is held for {waited} ms");
         let mut earlier = self.contacts.iter().filter(|(it, _)| it.0 < epoch);
         let was_held = earlier.any(|(it, contact)| {
             (it.1, it.2) == (id, broker_epoch) && contact.held_since.is_some()
@@ -200,7 +200,7 @@ impl Law {
             return Some("shutdown granted by the guard");
         };
         let waited = now - contact.wants_since?;
-        law!(
+        invariant!(
             waited >= at_least(self.limit_ms),
             "{id} may stop after {waited} ms, although {}-{index} needs it: {it:?}",
             topic.name()

@@ -72,7 +72,7 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         let is_harmed = (old.leader() >= 0 && new.leader() < 0)
             || (is_writable(old) && !is_writable(new))
             || old.is_unclean_election(new.leader(), new.recovering());
-        law!(
+        invariant!(
             !is_yes || !is_harmed,
             "{ids:?} can stop, but {name} changes from {old:?} to {new:?}"
         );
@@ -89,7 +89,7 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         let waits = new.leader() < 0
             && is_unclean_allowed(image, topic.name())
             && choice.is_some_and(|id| is_unclean(id as i32) && image.may_lead(new, id as i32));
-        law!(
+        invariant!(
             !is_exact || waits || forecast == state(new),
             "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
         );
@@ -100,7 +100,7 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
                 names.expect("a list").contains(&json!(name))
             });
         // Without a leader, the election that follows an unfencing is still to come.
-        law!(
+        invariant!(
             !is_exact || old.leader() < 0 || is_listed == is_harmed,
             "the stop of {ids:?} changes {old:?} to {new:?}: {document}"
         );

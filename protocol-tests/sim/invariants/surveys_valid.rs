@@ -13,7 +13,7 @@ const ANSWERING_MS: u64 = 2_000;
 
 /// What one process has received and concluded.
 #[derive(Debug, Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     has_option: bool,
     /// Time and log of the answers of each node.
     answers: BTreeMap<usize, Vec<(u64, Position)>>,
@@ -26,7 +26,7 @@ pub(crate) struct Law {
     pub voted_in: Option<Epoch>,
 }
 
-impl Law {
+impl Invariant {
     pub(crate) fn new(options: RecoveryOptions) -> Self {
         Self {
             has_option: options.accept_lost_vote
@@ -43,7 +43,7 @@ impl Law {
     /// `others`: the controllers that report their logs.
     pub(crate) fn concluded(&mut self, node: usize, others: impl Iterator<Item = usize>, now: u64) {
         let gives_up = self.survey.iter().any(|it| !it.given_up.is_empty());
-        law!(
+        invariant!(
             self.has_option || !gives_up,
             "{node} gives up a controller without an option"
         );
@@ -52,10 +52,10 @@ impl Law {
             let answers = self.answers.get(&other).map_or(&[][..], Vec::as_slice);
             let recent = answers.iter().filter(|(at, _)| at + ANSWERING_MS > now);
             if self.given_up.contains(&other) {
-                law!(recent.count() < 3, "{node} gives up {other}, which answers");
+                invariant!(recent.count() < 3, "{node} gives up {other}, which answers");
                 continue;
             }
-            law!(answers.len() >= 2, "{node} has no two answers of {other}");
+            invariant!(answers.len() >= 2, "{node} has no two answers of {other}");
             // The newest answer may have come too late for its round.
             let logs = answers.iter().rev().take(2).map(|(_, log)| *log);
             bar = bar.max(logs.min().unwrap_or_default());
@@ -66,7 +66,7 @@ impl Law {
 
 /// `bar` was valid when the node voted.
 pub(crate) fn voted(node: usize, log: Position, bar: Option<Position>) {
-    law!(
+    invariant!(
         Some(log) >= bar,
         "{node} votes for {log:?}, but its survey had {bar:?}"
     );

@@ -9,16 +9,16 @@ use kraftd_core::types::{Epoch, NodeId, ReplicaKey};
 
 /// The vote of each node in each epoch.
 #[derive(Debug, Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     votes: BTreeMap<(usize, Epoch), NodeId>,
     epochs: BTreeMap<usize, Epoch>,
 }
 
-impl Law {
+impl Invariant {
     /// `node` sends a message with `epoch`.
     pub(crate) fn sends(&self, node: usize, epoch: Epoch, disk: Option<&QuorumState>) {
         let durable = disk.map_or(Epoch(0), |state| state.epoch);
-        law!(
+        invariant!(
             epoch <= durable,
             "{node} sends epoch {epoch}, but {durable} is durable"
         );
@@ -35,12 +35,12 @@ impl Law {
         let voted = disk
             .filter(|state| state.epoch == epoch)
             .and_then(|state| state.voted);
-        law!(
+        invariant!(
             voted.is_some_and(|voted| voted.id == to.id),
             "{node} voted for {to:?} in {epoch}, but {disk:?} is durable"
         );
         let before = self.votes.insert((node, epoch), to.id);
-        law!(
+        invariant!(
             before.is_none_or(|before| before == to.id),
             "{node} voted in {epoch} for {before:?} and for {to:?}"
         );
@@ -50,7 +50,7 @@ impl Law {
     pub(crate) fn durable(&mut self, node: usize, disk: Option<&QuorumState>) {
         let epoch = disk.map_or(Epoch(0), |state| state.epoch);
         let before = self.epochs.insert(node, epoch);
-        law!(
+        invariant!(
             before.is_none_or(|before| before <= epoch),
             "{node} had epoch {before:?} on disk, then {epoch}"
         );

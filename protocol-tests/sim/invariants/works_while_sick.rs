@@ -38,7 +38,7 @@ pub(crate) const fn hung_leader_ms(delay_ms: u64) -> u64 {
 }
 
 pub(crate) fn commits(what: &str, pause_ms: u64, limit_ms: u64, state: impl FnOnce() -> String) {
-    law!(
+    invariant!(
         pause_ms <= limit_ms,
         "not in time: no commit for {pause_ms} ms {what}; {}",
         state()
@@ -47,20 +47,20 @@ pub(crate) fn commits(what: &str, pause_ms: u64, limit_ms: u64, state: impl FnOn
 
 /// Called when the quorum has had the time to replace a leader.
 pub(crate) fn leads(node: usize, despite_its_disk: bool) {
-    law!(!despite_its_disk, "{node} leads while its disk hangs");
+    invariant!(!despite_its_disk, "{node} leads while its disk hangs");
 }
 
 /// The commits and the claims of readiness. A follower that has just caught up cannot know the age
 /// of the last commit, so the next one may prove it right.
 #[derive(Debug, Default)]
-pub(crate) struct Law {
+pub(crate) struct Invariant {
     /// The end of the committed log, and when it was first seen.
     committed: (Offset, u64),
     /// The first node that was ready long after that, and the time.
     claim: Option<(usize, u64)>,
 }
 
-impl Law {
+impl Invariant {
     /// `sync_ms`: of the slowest disk that a majority needs. Returns whether only that disk
     /// excuses a claim.
     pub(crate) fn committed(&mut self, end: Offset, sync_ms: u64, now: u64) -> bool {
@@ -68,7 +68,7 @@ impl Law {
             (self.committed, self.claim) = ((end, now), None);
         }
         if let Some((node, at)) = self.claim {
-            law!(
+            invariant!(
                 now - at < DETECTION_MS.max(commit_ms(sync_ms)),
                 "{node} was ready at {at}, without commits"
             );
@@ -78,7 +78,7 @@ impl Law {
 
     /// `hung_ms`: for how long its disk has hung.
     pub(crate) fn is_ready(&mut self, node: usize, hung_ms: Option<u64>, now: u64) {
-        law!(
+        invariant!(
             hung_ms < Some(DETECTION_MS),
             "{node} is ready, but its disk hangs"
         );

@@ -36,7 +36,7 @@ pub(crate) fn holds(
     if is_doubted {
         *counts.entry(EXCUSED).or_default() += 1;
     }
-    law!(
+    invariant!(
         is_doubted || has_log(disk, found),
         "{node} finds a log up to {}, but {} was durable before {:?}",
         disk::last(found),
@@ -54,7 +54,7 @@ pub(crate) fn holds(
     let mut of_epoch = states.clone().filter(|it| it.epoch == state.epoch);
     let vote = |state: &QuorumState| state.voted.map(|it| it.id);
     let is_voted = state.voted.is_none() || of_epoch.any(|it| vote(it) == vote(&state));
-    law!(
+    invariant!(
         is_voted
             && states
                 .clone()
@@ -68,7 +68,7 @@ pub(crate) fn holds(
 pub(crate) fn is_durable(node: usize, first: &Recovered, again: Result<Recovered, String>) {
     let summary = |it: &Recovered| (disk::last(it), it.quorum_state.as_ref().map(|it| it.epoch));
     let (first, again) = (summary(first), again.as_ref().map(summary));
-    law!(
+    invariant!(
         again == Ok(first),
         "{node} starts with {first:?}, but its disk has {again:?}"
     );

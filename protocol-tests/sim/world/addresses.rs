@@ -13,7 +13,7 @@ impl World {
         for _ in 0..4 {
             self.until_leader("a leader with a wrong advertised address", None);
             self.until_progress("with wrong advertised addresses", 10);
-            law!(
+            invariant!(
                 self.recorded_hosts().all(|host| host.starts_with("node")),
                 "the voter set has an address that nobody has reached"
             );

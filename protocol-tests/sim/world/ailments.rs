@@ -1,6 +1,6 @@
 //! Brokers fall sick and recover, and the operator changes `kraftd.sick.broker.action`.
 
-use kraftd_core::controller::safeguards::queried_partition;
+use kraftd_core::controller::protections::queried_partition;
 use kraftd_core::image::{ConfigResource, FoundPartition};
 use kraftd_core::keys::SICK_ACTION;
 
@@ -8,8 +8,8 @@ use super::{Event, Phase, World};
 use crate::brokers::ailment::{Ailment, Health};
 use crate::chance::{Chance, pick};
 use crate::clients::admin;
-use crate::laws::liveness;
-use crate::laws::only_sick_listed::{has_action, listed, may_act};
+use crate::invariants::liveness;
+use crate::invariants::only_sick_listed::{has_action, listed, may_act};
 
 impl World {
     pub(super) fn afflict(&mut self, at: usize, ailment: Ailment, until: u64) {
@@ -33,29 +33,30 @@ impl World {
         let broker = &mut self.brokers[at];
         if std::mem::take(&mut broker.health).ailment.is_some() {
             broker.metadata.is_frozen = false;
-            self.laws.listed.thaws(broker.id);
+            self.invariants.listed.thaws(broker.id);
             self.log_broker(at, "is well");
         }
     }
 
-    /// Ends an ailment in time, and shows the symptoms to the laws.
+    /// Ends an ailment in time, and shows the symptoms to the invariants.
     pub(super) fn examine(&mut self, at: usize) {
         if self.brokers[at].health.until <= self.now || self.phase != Phase::Faults {
             self.cure_broker(at);
         }
         let broker = &self.brokers[at];
         if broker.metadata.is_frozen {
-            self.laws.listed.is_frozen(broker.id, self.now);
+            self.invariants.listed.is_frozen(broker.id, self.now);
         } else if self.now > broker.fetched_at + self.settings.session_timeout_ms / 2 {
-            self.laws.listed.is_outdated(broker.id, self.now);
+            self.invariants.listed.is_outdated(broker.id, self.now);
         } else {
             return;
         }
         // A follower that has missed its role does not even try to fetch.
-        for found @ FoundPartition { state: it, .. } in self.laws.images.newest().partitions() {
+        for found @ FoundPartition { state: it, .. } in self.invariants.images.newest().partitions()
+        {
             let is_unaware = broker.replica_for(&queried_partition(found, [])).is_err();
             if is_unaware && it.replicas().contains(&broker.id) && it.leader() != broker.id {
-                self.laws
+                self.invariants
                     .listed
                     .fetch_failed((broker.id, it.leader()), false, self.now);
             }
@@ -64,20 +65,24 @@ impl World {
 
     /// The guard of shutdowns reads the verdicts.
     pub(super) fn show_health_to_guard(&mut self) {
-        let (laws, since) = (
-            &mut self.laws,
+        let (invariants, since) = (
+            &mut self.invariants,
             self.now.saturating_sub(self.ailments.evidence_ms),
         );
-        let image = laws.images.newest();
-        (laws.guard.suspects, laws.guard.sick) = (listed(image), listed(image));
+        let image = invariants.images.newest();
+        (invariants.guard.suspects, invariants.guard.sick) = (listed(image), listed(image));
         if !has_action(image, &self.settings, "off") {
-            let alibis = laws.listed.alibis(self.brokers.len(), since);
+            let alibis = invariants.listed.alibis(self.brokers.len(), since);
             let is_sick =
                 |id: &i32| !alibis.not_hung.contains(id) || !alibis.reachable.contains(id);
-            laws.guard
+            invariants
+                .guard
                 .sick
                 .extend(self.brokers.iter().map(|it| it.id).filter(is_sick));
-            laws.guard.suspects.extend(laws.listed.suspects(since));
+            invariants
+                .guard
+                .suspects
+                .extend(invariants.listed.suspects(since));
         }
     }
 
@@ -117,7 +122,7 @@ impl World {
     }
 
     pub(super) fn end_failovers(&mut self) {
-        while may_act(self.laws.images.newest(), &self.settings) {
+        while may_act(self.invariants.images.newest(), &self.settings) {
             self.set_action("report");
             self.until_progress("with another action", 1);
         }
@@ -131,7 +136,7 @@ impl World {
             self.end_failovers();
         }
         let deadline = self.now + 15 * self.ailments.lag.ms + 3 * self.settings.session_timeout_ms;
-        let is_done = |it: &Self| listed(it.laws.images.newest()).is_empty();
+        let is_done = |it: &Self| listed(it.invariants.images.newest()).is_empty();
         while self.now < deadline && !is_done(self) {
             self.wait(100);
         }

@@ -6,7 +6,7 @@ use kraftd_core::raft::RoleName;
 
 use super::{Event, World};
 use crate::clients::admin;
-use crate::laws::{leadership_avoided, liveness};
+use crate::invariants::{leadership_avoided, liveness};
 
 /// The pause after a few failed handovers fits into it.
 const HANDOVER_MS: u64 = 150_000;

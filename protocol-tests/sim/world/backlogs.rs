@@ -1,15 +1,15 @@
 //! Elections that wait while the controller has a backlog. A step takes no simulated time, so the
 //! only voter stalls between the deferral of the election and its first check.
 //!
-//! The laws in `logs_compared.rs` notice a wait that is too long, and a wait that is too short
-//! loses messages.
+//! The invariants in `logs_compared.rs` notice a wait that is too long, and a wait that is too
+//! short loses messages.
 
 use kraftd_core::keys::COMPARE_MS;
 use kraftd_core::types::Instant;
 
 use super::World;
 use super::comparisons::Order;
-use crate::laws::controller::{backlogs, late_hosts};
+use crate::invariants::controller::{backlogs, late_hosts};
 
 /// The lengths of backlogs, in multiples of the usual wait. The minute of a broker has twelve, and
 /// the longest wait sixty.

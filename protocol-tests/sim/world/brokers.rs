@@ -47,7 +47,7 @@ impl World {
 
     /// `clean_epoch`: its epoch after a controlled shutdown, else -1.
     pub(super) fn stop_broker(&mut self, at: usize, clean_epoch: i64) {
-        self.brokers[at].stop(clean_epoch, &mut self.laws.messages);
+        self.brokers[at].stop(clean_epoch, &mut self.invariants.messages);
         self.log_broker(at, if clean_epoch < 0 { "crashes" } else { "stops" });
         if !self.brokers[at].health.has(Ailment::Unreachable) {
             self.cure_broker(at);
@@ -133,7 +133,7 @@ impl World {
             !health.can_append() && !is_cut && is_known && own.log != source.log;
         if is_cut || health.has_hung_fetcher || !is_known {
             let pair = (follower.id, leader.id);
-            self.laws.listed.fetch_failed(pair, is_cut, self.now);
+            self.invariants.listed.fetch_failed(pair, is_cut, self.now);
         } else {
             source.serve(&fetch, own);
         }
@@ -166,7 +166,9 @@ impl World {
         let acknowledged = &replica.log[..replica.high_watermark];
         let count = (acknowledged.len() - before) as u64;
         *self.counts.entry("message acknowledged").or_default() += count;
-        self.laws.messages.acknowledge(key, epoch, acknowledged);
+        self.invariants
+            .messages
+            .acknowledge(key, epoch, acknowledged);
         if self.trace.has_text() {
             let what = format!(
                 "acknowledges {} of {key:?}: {:?}",
@@ -176,9 +178,9 @@ impl World {
             self.log_broker(at, &what);
         }
         let logs = |id, key| log_of(&self.brokers, id, key);
-        let image = self.laws.images.newest();
-        self.laws.messages.uses_min_isr(image, key, min_isr);
-        self.laws.messages.holds(image, key, &logs);
+        let image = self.invariants.images.newest();
+        self.invariants.messages.uses_min_isr(image, key, min_isr);
+        self.invariants.messages.holds(image, key, &logs);
     }
 
     fn send_due(&mut self, at: usize, channel: Channel) {
@@ -235,7 +237,7 @@ impl World {
     }
 
     pub(super) fn crash_machine(&mut self, at: usize) {
-        if self.brokers[at].lose_tail(&mut self.rng.brokers, &mut self.laws.messages) {
+        if self.brokers[at].lose_tail(&mut self.rng.brokers, &mut self.invariants.messages) {
             self.count("broker lost its unflushed tail");
         }
         self.stop_broker(at, -1);
@@ -273,14 +275,16 @@ impl World {
         match answer {
             Some(Answer::Raft(Response::Fetch(response))) => {
                 let old = (broker.health.has_hung_fetcher).then(|| broker.metadata.image.clone());
-                broker.metadata.fetched(broker.id, response, &mut self.laws);
+                broker
+                    .metadata
+                    .fetched(broker.id, response, &mut self.invariants);
                 if let Some(old) = old.filter(|it| broker.needs_fetcher(it)) {
                     let it = &mut broker.metadata;
                     (it.image, it.applied, it.is_frozen) = (old, applied, true);
                 }
             }
             Some(Answer::Raft(Response::FetchSnapshot(response))) => {
-                if broker.metadata.fetched_part(response, &self.laws) {
+                if broker.metadata.fetched_part(response, &self.invariants) {
                     outcome = Outcome::Event("broker loaded a snapshot");
                 }
             }
@@ -309,7 +313,7 @@ impl World {
 
     pub(super) fn broker_fault(&mut self) {
         let rng = &mut self.rng.brokers;
-        if self.laws.guard.is_on() && Chance(300).hits(rng) {
+        if self.invariants.guard.is_on() && Chance(300).hits(rng) {
             // Most brokers want to stop at once.
             let sessions = self.brokers.iter_mut().flat_map(|it| &mut it.session);
             let running = sessions.filter(|it| it.stage == Stage::Running && rng.below(4) > 0);
@@ -325,7 +329,7 @@ impl World {
             2 | 3 => broker.cut_until = until,
             4 | 5 => broker.apart_until = until,
             6 => (broker.cut_until, broker.apart_until) = (until, until),
-            7 if broker.lose_directory(&mut self.laws.messages) => {
+            7 if broker.lose_directory(&mut self.invariants.messages) => {
                 self.count("directory of a broker failed");
                 self.log_broker(at, "loses a directory");
             }
@@ -341,11 +345,16 @@ impl World {
                 self.disconnect_broker(at);
             }
             12 if broker.failed.is_none()
-                && self.laws.images.newest().features().level(METADATA_VERSION)
+                && self
+                    .invariants
+                    .images
+                    .newest()
+                    .features()
+                    .level(METADATA_VERSION)
                     >= DYNAMIC_LEVEL =>
             {
                 self.stop_broker(at, -1);
-                self.brokers[at].lose_disks(&mut self.rng.brokers, &mut self.laws.messages);
+                self.brokers[at].lose_disks(&mut self.rng.brokers, &mut self.invariants.messages);
                 self.count("disks of a broker replaced");
             }
             _ => self.crash_machine(at),
@@ -362,6 +371,6 @@ impl World {
             self.calls += 1;
             broker.delivered.fill(self.calls);
         }
-        self.laws.messages.forfeit();
+        self.invariants.messages.forfeit();
     }
 }

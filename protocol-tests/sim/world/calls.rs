@@ -8,7 +8,7 @@ use kraftd_core::types::{ApiError, ErrorCode};
 
 use super::link::{Call, Caller, OpenRequest};
 use super::{Event, World};
-use crate::laws::replies_true;
+use crate::invariants::replies_true;
 
 /// Time until a caller gives a request up.
 pub(super) const TIMEOUT_MS: u64 = 1_000;
@@ -44,13 +44,17 @@ impl World {
             && let Request::ElectLeaders(body) = request
             && body.election_type == 1
         {
-            self.laws.messages.unclean_election_requested(epoch, body);
+            self.invariants
+                .messages
+                .unclean_election_requested(epoch, body);
         }
         if let node::Request::Controller { request, .. } = &call.request
             && let Request::BrokerHeartbeat(it) = request
         {
             let beat = (epoch, it.broker_id.0, it.broker_epoch);
-            self.laws.guard.arrived(beat, it.want_shut_down, self.now);
+            self.invariants
+                .guard
+                .arrived(beat, it.want_shut_down, self.now);
             if it.want_shut_down {
                 self.show_health_to_guard();
             }
@@ -61,10 +65,10 @@ impl World {
         } = &call.request
         {
             let (id, by) = (it.broker_id.0, Some(it.incarnation_id));
-            self.laws.guard.doubts(epoch, id, by, self.now);
+            self.invariants.guard.doubts(epoch, id, by, self.now);
         }
         if let node::Request::Controller { request, .. } = &call.request {
-            self.laws.settings.requested(request);
+            self.invariants.settings.requested(request);
         }
         self.request(call.by, call.to, call.request);
     }
@@ -101,12 +105,16 @@ impl World {
             return;
         };
         // The same call of the node may have committed more after this reply.
-        let to = process.node.published().end.min(self.laws.committed.end());
-        let images = self.laws.images.between(open.from, to);
+        let to = process
+            .node
+            .published()
+            .end
+            .min(self.invariants.committed.end());
+        let images = self.invariants.images.between(open.from, to);
         replies_true::holds(request, reply, images);
         if let (Request::BrokerHeartbeat(it), Caller::Broker(..)) = (request, open.by) {
             let beat = (process.node.raft().epoch(), it.broker_id.0, it.broker_epoch);
-            let (guard, times) = (&mut self.laws.guard, (open.arrived, self.now));
+            let (guard, times) = (&mut self.invariants.guard, (open.arrived, self.now));
             if let Some(event) = guard.answered(beat, it.want_shut_down, times, images) {
                 self.count(event);
             }
@@ -115,7 +123,7 @@ impl World {
         match reply {
             Reply::AllocateProducerIds(block) => {
                 let (start, count) = (block.producer_id_start.0, block.producer_id_len);
-                self.laws
+                self.invariants
                     .numbers
                     .producer_ids(start, start + i64::from(count));
             }

@@ -36,14 +36,20 @@ impl World {
         self.crash_in_turn(&[third, second, first]);
         self.administer(2, admin::upgrade(ELR_VERSION, 1));
         self.until_cluster("ELR", |world| {
-            world.laws.images.newest().features().level(ELR_VERSION) > 0
+            world
+                .invariants
+                .images
+                .newest()
+                .features()
+                .level(ELR_VERSION)
+                > 0
         });
 
         if self.queries.rng.below(2) == 0 {
             self.cut_tail(first, 1);
             self.start_in_turn(&[second, third, first]);
         } else {
-            self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
+            self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.invariants.messages);
             self.start_in_turn(&[second, third, first]);
             self.until_answered(first);
             self.request_unclean_elections(60_000);

@@ -33,7 +33,7 @@ impl World {
             _ => return,
         };
         self.at(after, Event::Client(client));
-        let (to, image) = (self.any_controller(), self.laws.images.newest());
+        let (to, image) = (self.any_controller(), self.invariants.images.newest());
         match client {
             Client::Writer if self.hosts[to].is_active() => {
                 let request = self.next_write();
@@ -53,7 +53,7 @@ impl World {
 
     /// One of `rarity` requests is wholly random, the others are of the brokers without a process.
     pub(super) fn send_random_request(&mut self, rarity: u64) {
-        let (to, image) = (self.any_controller(), self.laws.images.newest());
+        let (to, image) = (self.any_controller(), self.invariants.images.newest());
         let drawn = if self.rng.workload.below(rarity) == 0 {
             self.requests.image = image.clone();
             Some(self.requests.draw())
@@ -63,9 +63,9 @@ impl World {
                 settings: &self.settings,
                 image,
                 records: self
-                    .laws
+                    .invariants
                     .images
-                    .records(Offset::ZERO, self.laws.images.end()),
+                    .records(Offset::ZERO, self.invariants.images.end()),
                 now: self.now,
             };
             phantoms.draw()

@@ -1,4 +1,4 @@
-//! The laws about commits, published images and snapshots.
+//! The invariants about commits, published images and snapshots.
 
 use kraftd_core::node::{PublishedState, ReplayedSnapshot};
 use kraftd_core::raft::RoleName;
@@ -7,16 +7,18 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::World;
 use super::brokers::log_of;
-use crate::laws::epochs_last;
-use crate::laws::{Laws, audit_records, committed_on_a_majority, leaders_valid, stops_forecast};
+use crate::invariants::epochs_last;
+use crate::invariants::{
+    Invariants, audit_records, committed_on_a_majority, leaders_valid, stops_forecast,
+};
 
 impl World {
     /// A node stores a commit offset.
     pub(super) fn committed(&mut self, at: usize, to: OffsetAndEpoch) {
         let host = &self.hosts[at];
         let view = &host.disk.view;
-        self.laws.commit.reported(at, to.offset, view.end());
-        let batches = self.laws.committed.reported(at, view, to);
+        self.invariants.commit.reported(at, to.offset, view.end());
+        let batches = self.invariants.committed.reported(at, view, to);
         if let Some(raft) = host.raft().filter(|raft| raft.is_leader())
             && !batches.is_empty()
             && to.epoch > self.damaged_in
@@ -29,7 +31,7 @@ impl World {
 
     /// Checks each record of a batch that has become committed.
     fn replay(&mut self, end: OffsetAndEpoch) {
-        let Laws {
+        let Invariants {
             gaps,
             guard,
             holds,
@@ -40,7 +42,7 @@ impl World {
             numbers,
             settings,
             ..
-        } = &mut self.laws;
+        } = &mut self.invariants;
         gaps.batch(end.epoch);
         self.operator.read(logs.batch(end));
         let audited = audit_records::holds(logs.batch(end), self.settings.has_audit_records);
@@ -88,11 +90,11 @@ impl World {
         let is_steady =
             published.is_current && matches!(published.role, RoleName::Leader | RoleName::Follower);
         if !is_steady || offset.0 % 3 == 0 {
-            self.laws.images.holds(what, offset, &published.image);
+            self.invariants.images.holds(what, offset, &published.image);
         }
         if offset > Offset::ZERO {
             let end = OffsetAndEpoch { offset, epoch };
-            self.laws.committed.holds(what, end);
+            self.invariants.committed.holds(what, end);
         }
     }
 
@@ -101,11 +103,11 @@ impl World {
         let _mounted = self.hosts[at].disk.memory.mount();
         let loaded = kraftd::runtime::load_snapshot(&crate::disk::partition(), id, false)
             .map_err(|error| format!("{error:#}"))?;
-        self.laws.committed.holds("a snapshot", id);
-        self.laws
+        self.invariants.committed.holds("a snapshot", id);
+        self.invariants
             .images
             .holds("a snapshot", id.offset, &loaded.image);
-        self.laws
+        self.invariants
             .images
             .has_voters(id.offset, &loaded.control_records);
         Ok(loaded)

@@ -1,4 +1,4 @@
-//! Scenes in which a careless comparison of the logs elects the wrong replica.
+//! Scenarios in which a careless comparison of the logs elects the wrong replica.
 
 use kraftd_core::image::{ConfigResource, FoundPartition, Partition};
 use kraftd_core::keys::{COMPARE_MS, TRUSTED_DISKS};
@@ -14,10 +14,10 @@ use crate::edges::Comparison;
 pub(super) type Order = [usize; 3];
 
 impl World {
-    pub(super) fn comparison(&mut self, scene: Comparison) {
+    pub(super) fn comparison(&mut self, scenario: Comparison) {
         let order = self.order();
         let messages = self.acknowledge_more(order[0]);
-        match scene {
+        match scenario {
             Comparison::CutTail => self.fail_over_during_a_wait(order),
             Comparison::DivergedLeader => self.diverge(order),
             Comparison::OutdatedAnswer => self.restart_after_an_answer(order),
@@ -37,7 +37,7 @@ impl World {
         self.until_in_sync();
         let log = &self.replica(at).log;
         let lost = (0..messages.len()).find(|offset| log.get(*offset) != messages.get(*offset));
-        law!(
+        invariant!(
             lost.is_none(),
             "the message at {lost:?} of {} is lost",
             messages.len()
@@ -50,7 +50,7 @@ impl World {
     }
 
     pub(super) fn partition(&self) -> (Key, Partition<'_>) {
-        let found = admin::partitions(self.laws.images.newest()).next();
+        let found = admin::partitions(self.invariants.images.newest()).next();
         let FoundPartition {
             topic,
             index,
@@ -78,7 +78,7 @@ impl World {
     pub(super) fn acknowledge_more(&mut self, leader: usize) -> Vec<Message> {
         self.until_leading(leader);
         let (key, end) = (self.partition().0, self.replica(leader).log.len() + 2);
-        self.until_cluster("messages", |it| it.laws.messages.count(key) >= end);
+        self.until_cluster("messages", |it| it.invariants.messages.count(key) >= end);
         self.replica(leader).log[..end].to_vec()
     }
 
@@ -86,7 +86,7 @@ impl World {
     fn append_at(&mut self, leader: usize, count: i64) {
         for id in 0..count {
             let id = id - 1_000 * self.now as i64;
-            law!(
+            invariant!(
                 self.replica(leader).produce(id),
                 "{leader} takes no message"
             );
@@ -95,7 +95,11 @@ impl World {
 
     pub(super) fn until_fenced(&mut self, at: usize, is_fenced: bool) {
         self.until_cluster("a change of the fencing", |it| {
-            let broker = it.laws.images.newest().broker(NodeId(it.brokers[at].id));
+            let broker = it
+                .invariants
+                .images
+                .newest()
+                .broker(NodeId(it.brokers[at].id));
             broker.is_some_and(|it| it.fenced == is_fenced)
         });
     }
@@ -118,7 +122,7 @@ impl World {
     pub(super) fn cut_tail(&mut self, at: usize, end: usize) {
         self.replica(at).truncate(end);
         let (key, broker) = (self.partition().0, &self.brokers[at]);
-        self.laws
+        self.invariants
             .messages
             .tail_lost(key, broker.id, broker.life, &broker.replicas[&key].log);
     }
@@ -126,7 +130,9 @@ impl World {
     pub(super) fn until_answered(&mut self, at: usize) {
         let (key, epoch) = (self.partition().0, self.partition().1.leader_epoch());
         self.until_cluster("an answer", |it| {
-            it.laws.messages.has_answered(key, epoch, it.brokers[at].id)
+            it.invariants
+                .messages
+                .has_answered(key, epoch, it.brokers[at].id)
         });
     }
 
@@ -173,7 +179,7 @@ impl World {
         self.start_in_turn(&[third, second, first]);
         self.until_cluster("a leader", |world| world.partition().1.leader() >= 0);
         let leader = self.partition().1.leader();
-        law!(
+        invariant!(
             leader == self.brokers[first].id,
             "{leader} leads with another broker's answer"
         );
@@ -232,7 +238,7 @@ impl World {
         self.until_counted("held disk elected after a comparison");
         self.trust_a_copy([first, second, third]);
         self.crash_in_turn(&[third, second, first]);
-        self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
+        self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.invariants.messages);
         self.start_in_turn(&[third, second, first]);
         self.until_answered(first);
         self.wait(1_000);
@@ -255,7 +261,7 @@ impl World {
         // A repeated report would elect too.
         self.brokers[first].cut_until = self.now + 400;
         self.set_default(TRUSTED_DISKS, Some(&self.brokers[first].id.to_string()));
-        law!(self.partition().1.leader() >= 0, "no election after a hold");
+        invariant!(self.partition().1.leader() >= 0, "no election after a hold");
         self.until_in_sync();
         self.set_default(TRUSTED_DISKS, None);
         self.set_default(COMPARE_MS, None);
@@ -274,7 +280,7 @@ impl World {
         self.append_at(second, 1);
         self.crash_in_turn(&[second]);
         self.start_in_turn(&[first]);
-        self.until_cluster("messages", |it| it.laws.messages.count(key) >= end);
+        self.until_cluster("messages", |it| it.invariants.messages.count(key) >= end);
         let acknowledged = self.replica(first).log[..end].to_vec();
         self.crash_in_turn(&[first, third]);
         self.cut_tail(first, end);
@@ -282,7 +288,7 @@ impl World {
         self.brokers[second].apart_until = 0;
         self.start_in_turn(&[second, first, third]);
         self.until_in_sync();
-        law!(
+        invariant!(
             self.replica(second).log.starts_with(&acknowledged),
             "a higher epoch has won"
         );

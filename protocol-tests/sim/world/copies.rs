@@ -5,7 +5,7 @@ use super::World;
 use super::damage::Damage;
 use super::recovery::WAIT_MS;
 use crate::config::WALL_ERRORS_MS;
-use crate::laws::liveness;
+use crate::invariants::liveness;
 use crate::scenarios::Story;
 
 impl World {
@@ -108,7 +108,7 @@ impl World {
         let is_unproven = self.hosts[leader]
             .raft()
             .is_some_and(|it| it.leads_unproven());
-        law!(is_unproven, "{leader} has no proof, but does not say so");
+        invariant!(is_unproven, "{leader} has no proof, but does not say so");
         self.kill_all();
     }
 

@@ -12,7 +12,7 @@ use super::{Event, World};
 use crate::chance::{Chance, any};
 use crate::disk::{self, Disk, partition};
 use crate::host::formatted;
-use crate::laws::liveness;
+use crate::invariants::liveness;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
@@ -160,14 +160,14 @@ impl World {
         }
         // The files may have had the only voter set.
         if loss.is_some() && !self.has_sound_majority(Some(at)) {
-            self.laws.losses.excuse();
+            self.invariants.losses.excuse();
         }
         self.hosts[at].disk = new;
         self.hosts[at]
             .disk
-            .found(&opened.recovered, &self.laws.logs);
+            .found(&opened.recovered, &self.invariants.logs);
         if rot.is_none_or(|it| it.is_of_java) {
-            self.laws.votes.data_lost(at);
+            self.invariants.votes.data_lost(at);
         }
         (self.damaged, self.damaged_in) = (true, self.top_epoch);
         self.count(what);

@@ -1,4 +1,4 @@
-//! Shows the inputs and effects of each process to the laws about its decisions.
+//! Shows the inputs and effects of each process to the invariants about its decisions.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,9 @@ use super::World;
 use super::link::OpenRequest;
 use super::watch::Watch;
 use crate::brokers::FIRST;
-use crate::laws::consensus::{Process, Witness, voter_sets::History};
-use crate::laws::controller::{Cause, Context, Ledger};
-use crate::laws::responses_held;
+use crate::invariants::consensus::{Process, Witness, voter_sets::History};
+use crate::invariants::controller::{Cause, Context, Ledger};
+use crate::invariants::responses_held;
 
 impl World {
     fn witness(&mut self, at: usize, see: impl FnOnce(Seen<'_>)) {
@@ -21,7 +21,7 @@ impl World {
         let Some(process) = &host.process else {
             return;
         };
-        let history = &mut self.laws.voter_sets;
+        let history = &mut self.invariants.voter_sets;
         self.watches[at].take_if(|it| it.witness.life != process.life);
         let watch = self.watches[at].get_or_insert_with(|| Watch {
             witness: Witness::new(
@@ -32,7 +32,7 @@ impl World {
             ),
             ledger: None,
             cause: None,
-            responses: responses_held::Law::default(),
+            responses: responses_held::Invariant::default(),
         });
         let process = Process {
             raft: process.node.raft(),
@@ -46,9 +46,9 @@ impl World {
     fn ledger(&mut self, at: usize, check: impl FnOnce(&mut Ledger, &mut Context<'_>)) {
         if let Some(ledger) = self.watches[at].as_mut().and_then(|it| it.ledger.as_mut()) {
             let mut context = Context {
-                log: &self.laws.images,
+                log: &self.invariants.images,
                 settings: &self.settings,
-                has_guard: self.laws.guard.is_on(),
+                has_guard: self.invariants.guard.is_on(),
                 counts: &mut self.counts,
             };
             check(ledger, &mut context);
@@ -103,7 +103,7 @@ impl World {
             return;
         }
         let (epoch, end) = (node.raft().epoch(), node.next_offset());
-        if self.laws.holds.has_begun {
+        if self.invariants.holds.has_begun {
             watch.ledger = None;
         } else if watch.ledger.as_ref().is_none_or(|it| it.epoch != epoch) {
             (watch.ledger, cause) = (Some(Ledger::new(epoch, end)), Some(Cause::Activation));
@@ -118,7 +118,8 @@ impl World {
             let cause = ledger.find_isr_slice(cause, &node.isr_progress(), end);
             let level = node.raft().kraft_version() as i16;
             let since = self.now.saturating_sub(self.ailments.evidence_ms);
-            let work = || Cause::Background(self.laws.listed.alibis(self.brokers.len(), since));
+            let work =
+                || Cause::Background(self.invariants.listed.alibis(self.brokers.len(), since));
             if let Some(cause) = cause.or_else(|| (ledger.end < end).then(work)) {
                 ledger.called(cause, end, now, level);
             }

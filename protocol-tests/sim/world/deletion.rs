@@ -1,4 +1,4 @@
-//! The leader dies between the batches of one deletion. See `laws/settings_kept.rs`.
+//! The leader dies between the batches of one deletion. See `invariants/settings_kept.rs`.
 
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
@@ -48,13 +48,13 @@ impl World {
             self.administer(7, Request::CreateTopics(request));
         }
         self.reach("the topics", |world| {
-            world.laws.images.newest().topic_count() > TOPICS
+            world.invariants.images.newest().topic_count() > TOPICS
         });
         let named = |name| DeleteTopicState::default().with_name(Some(name));
         let request = DeleteTopicsRequest::default()
             .with_topics(names.into_iter().map(named).collect())
             .with_timeout_ms(60_000);
-        let (leader, begin) = (self.leader_now(), self.laws.images.end());
+        let (leader, begin) = (self.leader_now(), self.invariants.images.end());
         self.call(Call::new(
             Caller::Absent,
             leader,
@@ -70,10 +70,10 @@ impl World {
         self.until_leader("a leader after the deletion", Some(leader));
         self.until_progress("after the deletion", 5);
         let (left, end) = (
-            self.laws.images.newest().topic_count() - 1,
-            self.laws.images.end(),
+            self.invariants.images.newest().topic_count() - 1,
+            self.invariants.images.end(),
         );
-        law!(
+        invariant!(
             left == 0 || left == TOPICS,
             "{left} of {TOPICS} topics are left"
         );

@@ -1,4 +1,4 @@
-//! Scripts that bring many requests to the laws about decisions in a short time.
+//! Scripts that bring many requests to the invariants about decisions in a short time.
 
 use kraftd_core::raft::{Raft, RoleName};
 

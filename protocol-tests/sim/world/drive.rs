@@ -11,7 +11,7 @@ use super::long_work::Activity;
 use super::{Event, World};
 use crate::chance::Chance;
 use crate::host::resolve;
-use crate::laws::liveness;
+use crate::invariants::liveness;
 use crate::{describe, payloads, process::Process};
 
 impl World {
@@ -114,7 +114,7 @@ impl World {
         }
     }
 
-    /// Checks the laws after a call.
+    /// Checks the invariants after a call.
     fn after(&mut self, at: usize) {
         let host = &self.hosts[at];
         let Some(process) = &host.process else {
@@ -138,23 +138,25 @@ impl World {
         let leads = disk.state.as_ref().is_some_and(|state| {
             state.epoch == epoch && state.leader == Some(host.key.id) && raft.is_leader()
         });
-        if leads && self.laws.leaders.leads(epoch, at, process.life) {
+        if leads && self.invariants.leaders.leads(epoch, at, process.life) {
             let is_unproven = raft.leads_unproven();
-            self.laws.committed.leads(at, epoch, &disk.view);
-            self.laws.losses.leads(at, epoch, &disk.view, is_unproven);
+            self.invariants.committed.leads(at, epoch, &disk.view);
+            self.invariants
+                .losses
+                .leads(at, epoch, &disk.view, is_unproven);
             *self.counts.entry("became leader").or_default() += 1;
             if is_unproven {
-                self.laws.gaps.leads_unproven(epoch);
+                self.invariants.gaps.leads_unproven(epoch);
                 *self.counts.entry("leader without proof").or_default() += 1;
             }
         }
-        self.laws.stable.is(at, epoch, &role);
-        self.laws.commit.has(at, commit);
+        self.invariants.stable.is(at, epoch, &role);
+        self.invariants.commit.has(at, commit);
         let (ends, stored) = (
             (raft.log_start(), raft.log_end()),
             (disk.start, disk.view.end()),
         );
-        law!(
+        invariant!(
             ends == stored,
             "{at}: the core has {ends:?}, but its disk has {stored:?}"
         );
@@ -231,17 +233,17 @@ impl World {
         };
         let host = &self.hosts[at];
         let state = host.disk.state.as_ref();
-        self.laws.votes.sends(at, epoch, state);
+        self.invariants.votes.sends(at, epoch, state);
         match request {
             Request::Vote(vote) if vote.pre_vote => self.count("pre-vote requested"),
             Request::Vote(vote) => {
                 let log = (vote.last_epoch, vote.last_offset);
                 self.candidates.insert((epoch, host.key.id), log);
-                self.laws.votes.voted(at, epoch, host.key, state);
+                self.invariants.votes.voted(at, epoch, host.key, state);
                 self.count("vote requested");
             }
             // A fetch acknowledges all records below its offset, unless it must diverge.
-            Request::Fetch(fetch) if fetch.fetch_offset < i64::MAX => law!(
+            Request::Fetch(fetch) if fetch.fetch_offset < i64::MAX => invariant!(
                 Offset(fetch.fetch_offset) <= host.disk.durable.end(),
                 "{at} fetches from {}, but its disk ends at {}",
                 fetch.fetch_offset,

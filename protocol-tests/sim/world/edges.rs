@@ -1,4 +1,4 @@
-//! Scenes at the edge of an exception of a law, which random faults rarely reach.
+//! Scenarios at the edge of an exception of an invariant, which random faults rarely reach.
 
 use kraftd_core::controller::Request;
 use kraftd_core::image::{ConfigResource, Partition};
@@ -11,7 +11,7 @@ use crate::brokers::FIRST;
 use crate::brokers::broker::Stage;
 use crate::clients::admin;
 use crate::edges::Edge;
-use crate::laws::{messages_never_lost, shutdowns_guarded, writes_survive};
+use crate::invariants::{messages_never_lost, shutdowns_guarded, writes_survive};
 use crate::shared::requests::SPARED;
 
 impl World {
@@ -46,9 +46,9 @@ impl World {
             Edge::FarHungLeader => self.hang_a_far_leader(),
             Edge::AfterUncleanElection => self.crash_after_unclean_elections(),
             Edge::SlowSurvivor => self.leave_a_slow_voter_alone(),
-            Edge::Interrupted(scene) => self.interrupt(scene),
-            Edge::Ward(scene) => self.ward(scene),
-            Edge::Comparison(scene) => self.comparison(scene),
+            Edge::Interrupted(scenario) => self.interrupt(scenario),
+            Edge::Ward(scenario) => self.ward(scenario),
+            Edge::Comparison(scenario) => self.comparison(scenario),
             Edge::LoadingBrokers => self.load_after_a_power_cut(),
             Edge::Proofs => crate::proofs::check(&mut self.queries.rng, &mut self.counts),
         }
@@ -60,7 +60,7 @@ impl World {
 
     pub(super) fn until_partition(&mut self, what: &str, holds: impl Fn(Partition<'_>) -> bool) {
         self.until_cluster(what, |world| {
-            admin::partitions(world.laws.images.newest()).any(|it| holds(it.state))
+            admin::partitions(world.invariants.images.newest()).any(|it| holds(it.state))
         });
     }
 
@@ -155,7 +155,7 @@ impl World {
             knows_addition(world, follower)
         });
         self.isolate(leader);
-        law!(has_added, "not reached: the addition of a voter");
+        invariant!(has_added, "not reached: the addition of a voter");
         if !knows_addition(self, added) {
             self.count("voter unaware of its addition");
         }
@@ -198,7 +198,7 @@ impl World {
     fn elect_uncleanly(&mut self) {
         self.until_cluster("a message", |it| {
             let mut replicas = it.brokers[0].replicas.keys();
-            replicas.any(|key| it.laws.messages.count(*key) > 0)
+            replicas.any(|key| it.invariants.messages.count(*key) > 0)
         });
         (0..self.brokers.len()).for_each(|at| self.shut_down(at));
         self.set_unclean_elections(Some("true"));
@@ -211,12 +211,14 @@ impl World {
         let broker = &mut self.brokers[0];
         for (key, replica) in &mut broker.replicas {
             replica.truncate(0);
-            self.laws.messages.tail_lost(*key, FIRST, broker.life, &[]);
+            self.invariants
+                .messages
+                .tail_lost(*key, FIRST, broker.life, &[]);
         }
         self.stop_broker(0, -1);
         for is_fenced in [true, false] {
             self.reach("a restart", |it| {
-                let broker = it.laws.images.newest().broker(NodeId(FIRST));
+                let broker = it.invariants.images.newest().broker(NodeId(FIRST));
                 broker.is_some_and(|it| it.fenced == is_fenced)
             });
         }

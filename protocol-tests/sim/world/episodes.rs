@@ -8,7 +8,7 @@ use kraftd_diagnosis::health::{LastApplied, why_not_ready};
 use super::World;
 use super::illness::{HUNG, Illness, ResponseFault};
 use crate::chance::{Span, pick};
-use crate::laws::works_while_sick as law;
+use crate::invariants::works_while_sick as invariant;
 use crate::scenarios::Episode;
 
 /// The time between two checks of the nodes, as between two statuses of a process.
@@ -48,7 +48,7 @@ impl World {
             if std::mem::replace(&mut count, self.acknowledged) < self.acknowledged {
                 last = self.now;
             }
-            law::commits(what, self.now - last, pause_ms_max, || self.state());
+            invariant::commits(what, self.now - last, pause_ms_max, || self.state());
             self.check_readiness();
         }
     }
@@ -71,8 +71,8 @@ impl World {
 
     /// As `/readyz` does, after another voter has reached the node.
     fn check_readiness(&mut self) {
-        let (end, sync_ms) = (self.laws.committed.end(), self.needed_sync_ms());
-        if self.laws.sick.committed(end, sync_ms, self.now) {
+        let (end, sync_ms) = (self.invariants.committed.end(), self.needed_sync_ms());
+        if self.invariants.sick.committed(end, sync_ms, self.now) {
             self.count("excused readiness while the majority needs a slow disk");
         }
         for at in 0..self.hosts.len() {
@@ -91,7 +91,7 @@ impl World {
             if why_not_ready(&status, applied, status.at).is_none() {
                 let is_hung = self.sickness.of(at).sync_ms == HUNG;
                 let hung_ms = is_hung.then(|| self.now - self.sickness.since(at));
-                self.laws.sick.is_ready(at, hung_ms, self.now);
+                self.invariants.sick.is_ready(at, hung_ms, self.now);
             } else {
                 self.count("a node is not ready while machines are sick");
             }
@@ -101,9 +101,9 @@ impl World {
     fn expect_same_leader(&mut self, what: &str, ms: u64, pause_ms_max: u64) {
         let leader = self.leader_now();
         let epoch = self.hosts[leader].raft().expect("a leader").epoch();
-        self.laws.stable.begin(epoch, leader);
+        self.invariants.stable.begin(epoch, leader);
         self.expect_commits(what, ms, pause_ms_max);
-        self.laws.stable.end();
+        self.invariants.stable.end();
     }
 
     /// Its process dies, or its machine.
@@ -127,7 +127,7 @@ impl World {
             }
         }
         for _ in 0..2 {
-            self.expect_commits("beside a sick minority", 8_000, law::MINORITY_MS);
+            self.expect_commits("beside a sick minority", 8_000, invariant::MINORITY_MS);
             let leader = self.leader_now();
             if self.sickness.of(leader).sync_ms == HUNG {
                 self.expect_handover(leader);
@@ -144,11 +144,11 @@ impl World {
         );
         while self.hosts[leader].is_active() {
             let hung_ms = self.now - since;
-            law::leads(leader, hung_ms > law::hung_leader_ms(delay_ms));
-            if hung_ms > law::hung_leader_ms(0) {
+            invariant::leads(leader, hung_ms > invariant::hung_leader_ms(delay_ms));
+            if hung_ms > invariant::hung_leader_ms(0) {
                 self.count("excused a hung leader behind a long link");
             }
-            self.expect_commits("while the leader's disk hangs", 0, law::MINORITY_MS);
+            self.expect_commits("while the leader's disk hangs", 0, invariant::MINORITY_MS);
         }
     }
 
@@ -156,9 +156,13 @@ impl World {
         let leader = self.leader_now();
         let sync_ms = pick(&mut self.sickness.rng, &[HUNG, HUNG, 5_000]);
         self.set_illness(leader, Illness::of_disk(sync_ms));
-        self.expect_commits("while the leader's disk hangs", 4_000, law::HANDOVER_MS);
-        law::leads(leader, self.hosts[leader].is_active());
-        self.expect_same_leader("after the handover", 5_000, law::HANDOVER_MS);
+        self.expect_commits(
+            "while the leader's disk hangs",
+            4_000,
+            invariant::HANDOVER_MS,
+        );
+        invariant::leads(leader, self.hosts[leader].is_active());
+        self.expect_same_leader("after the handover", 5_000, invariant::HANDOVER_MS);
     }
 
     fn slow_all_disks(&mut self) {
@@ -170,7 +174,7 @@ impl World {
             let own_ms = sync_ms - self.sickness.rng.below(sync_ms / 4);
             self.set_illness(at, Illness::of_disk(own_ms));
         }
-        self.expect_same_leader("on slow disks", 10 * sync_ms, law::commit_ms(sync_ms));
+        self.expect_same_leader("on slow disks", 10 * sync_ms, invariant::commit_ms(sync_ms));
         for at in self.voters_from_leader().drain(..self.spare()) {
             self.lose(at);
         }
@@ -181,14 +185,18 @@ impl World {
         let sync_ms = pick(&mut self.sickness.rng, &[450, 800, 2_000]);
         let voters = self.voters_from_leader();
         self.set_illness(voters[voters.len() - 1], Illness::of_disk(sync_ms));
-        self.expect_same_leader("beside a slow disk", 3_000, law::HANDOVER_MS);
+        self.expect_same_leader("beside a slow disk", 3_000, invariant::HANDOVER_MS);
         voters[..self.spare()].iter().for_each(|at| self.lose(*at));
         self.expect_successor("with a slow disk", sync_ms);
     }
 
     fn expect_successor(&mut self, what: &str, sync_ms: u64) {
-        self.expect_commits(&format!("a successor {what}"), 0, law::election_ms(sync_ms));
-        self.expect_same_leader(what, 5 * sync_ms, law::commit_ms(sync_ms));
+        self.expect_commits(
+            &format!("a successor {what}"),
+            0,
+            invariant::election_ms(sync_ms),
+        );
+        self.expect_same_leader(what, 5 * sync_ms, invariant::commit_ms(sync_ms));
     }
 
     /// The voter lacks records that take several fetch timeouts on its link.
@@ -214,7 +222,7 @@ impl World {
             .iter()
             .for_each(|at| self.lose(*at));
         let transfer_ms = log_bytes(self) * 1_000 / bytes_per_s;
-        self.expect_same_leader("with a slow link", 0, law::catch_up_ms(transfer_ms));
+        self.expect_same_leader("with a slow link", 0, invariant::catch_up_ms(transfer_ms));
     }
 
     /// A leader's responses are long enough to arrive in parts, and none of them is usable.
@@ -248,7 +256,7 @@ impl World {
             ..Illness::default()
         };
         (0..self.hosts.len()).for_each(|at| self.set_illness(at, illness));
-        self.expect_commits("over long links", 5_000, law::MINORITY_MS);
+        self.expect_commits("over long links", 5_000, invariant::MINORITY_MS);
         for at in self.voters_from_leader().drain(..self.spare()) {
             self.lose(at);
         }
@@ -267,11 +275,15 @@ impl World {
         self.kill_all();
         self.until_progress("after a restart", 5);
         self.start_again(hidden);
-        self.expect_commits("beside a firewall", 4_000, law::MINORITY_MS);
+        self.expect_commits("beside a firewall", 4_000, invariant::MINORITY_MS);
         let others = self.voters_from_leader().into_iter().skip(1);
         for at in others.filter(|at| *at != hidden).take(self.spare()) {
             self.lose(at);
         }
-        self.expect_commits("with a voter behind a firewall", 4_000, law::MINORITY_MS);
+        self.expect_commits(
+            "with a voter behind a firewall",
+            4_000,
+            invariant::MINORITY_MS,
+        );
     }
 }

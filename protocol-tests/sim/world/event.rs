@@ -60,7 +60,7 @@ pub(crate) enum Event {
     Sign(
         usize,
         u64,
-        Box<kraftd_core::controller::safeguards::CrashSignal>,
+        Box<kraftd_core::controller::protections::CrashSignal>,
     ),
     /// A broker's answer to a probe reaches a process.
     BrokerAnswered(usize, u64, Box<LivenessProbe>),
@@ -76,7 +76,7 @@ pub(crate) enum Event {
     /// The network fault with this number ends.
     CutEnds(u64),
     Fault(Fault),
-    /// The laws find out which committed records are left.
+    /// The invariants find out which committed records are left.
     Settle,
     FileFault,
     /// The operator stops a node whose files were replaced.

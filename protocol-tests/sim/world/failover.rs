@@ -8,7 +8,7 @@ use kraftd_core::types::Epoch;
 
 use super::{Event, Phase, World};
 use crate::chance::{Span, pick};
-use crate::laws::liveness;
+use crate::invariants::liveness;
 use crate::scenarios::Failover;
 
 impl World {
@@ -67,14 +67,14 @@ impl World {
             }
             Failover::StaleLog => self.let_the_stale_log_stand(leader, epoch),
             Failover::DeafFollower => {
-                self.laws.stable.begin(epoch, leader);
+                self.invariants.stable.begin(epoch, leader);
                 self.cuts[leader][followers[0]] = true;
                 self.wait(20_000);
                 self.clear_cuts();
                 self.wait(4_000);
             }
         }
-        self.laws.stable.end();
+        self.invariants.stable.end();
         self.config.propose_every = writes;
         self.phase = Phase::NoFaults;
         self.client(super::event::Client::Writer);
@@ -107,7 +107,7 @@ impl World {
         self.keep_down(leader);
         self.until_successor(epoch, ms);
         let next = self.active().map(|(_, it)| it);
-        law!(
+        invariant!(
             !is_fast || next == Some(epoch.next()),
             "{next:?} follows {epoch}"
         );
@@ -117,7 +117,7 @@ impl World {
     /// Delays the scheduled events that `is_wanted` selects.
     fn postpone(&mut self, ms: u64, is_wanted: impl Fn(&Event) -> bool) {
         let late = Vec::from_iter(self.events.extract_if(.., |_, event| is_wanted(event)));
-        law!(!late.is_empty(), "the scenario has no message to delay");
+        invariant!(!late.is_empty(), "the scenario has no message to delay");
         for ((at, sequence), event) in late {
             self.events.insert((at + ms, sequence), event);
         }
@@ -181,7 +181,7 @@ impl World {
         let preferred = self.stop_for_successor(leader);
         self.until_successor(epoch, 0..=30);
         let successor = self.leader_now();
-        law!(
+        invariant!(
             (preferred, successor) == (shorter, longer),
             "{successor} follows, and {preferred} was preferred"
         );
@@ -213,12 +213,12 @@ impl World {
         let last = self.hosts[followers[1]]
             .raft()
             .map(|it| (it.epoch(), it.is_leader()));
-        law!(last == Some((epoch, false)), "a minority has {last:?}");
+        invariant!(last == Some((epoch, false)), "a minority has {last:?}");
     }
 
     /// Those of one follower, then of all at once, as during a restart of a switch.
     fn close_connections(&mut self, leader: usize, epoch: Epoch, followers: &[usize]) {
-        self.laws.stable.begin(epoch, leader);
+        self.invariants.stable.begin(epoch, leader);
         for (from, rounds, pause_ms) in [(&followers[..1], 150, 17), (followers, 20, 631)] {
             for _ in 0..rounds {
                 for link in self.open_links(|at, to| from.contains(&at) && to == leader) {

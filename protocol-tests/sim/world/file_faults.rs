@@ -12,7 +12,7 @@ use super::rot::segments;
 use super::{Event, Phase, World};
 use crate::chance::{any, pick};
 use crate::disk::{self, Replaced, partition};
-use crate::laws::{liveness, replacements_noticed};
+use crate::invariants::{liveness, replacements_noticed};
 use crate::shared::memory::Memory;
 
 /// The operator stops the node within this time after a replacement.
@@ -97,7 +97,7 @@ impl World {
     pub(super) fn check_append_is_named(&self, at: usize) {
         let disk = &self.hosts[at].disk;
         if disk.replaced.is_some() {
-            let batch = self.laws.logs.batch(disk.durable.last());
+            let batch = self.invariants.logs.batch(disk.durable.last());
             let last = segments(&disk.memory).pop();
             let content = last.and_then(|it| disk.memory.content(&it));
             replacements_noticed::appended(at, batch.bytes(), &content.unwrap_or_default());
@@ -117,13 +117,16 @@ impl World {
             Ok(opened) => opened.recovered,
             Err(fault) => return liveness::halts(at, false, &fault.to_string()),
         };
-        let log = self.laws.logs.up_to(disk::last(&found), found.log_start);
+        let log = self
+            .invariants
+            .logs
+            .up_to(disk::last(&found), found.log_start);
         if replacements_noticed::needs_option(at, &replaced, old, (&found, &log)) {
             self.hosts[at].disk.needs_restored = true;
             self.count("replaced files need --restored");
         }
         self.hosts[at].disk.open.clear();
-        self.laws.votes.data_lost(at);
+        self.invariants.votes.data_lost(at);
         self.damaged_in = self.top_epoch;
     }
 

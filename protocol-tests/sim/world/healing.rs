@@ -1,6 +1,6 @@
 //! After the faults, the controller must bring the brokers and their partitions back.
 
-use kraftd_core::controller::safeguards::SafeguardPolicy;
+use kraftd_core::controller::protections::ProtectionPolicy;
 use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::types::NodeId;
 
@@ -8,9 +8,9 @@ use super::World;
 use crate::brokers::broker::Stage;
 use crate::brokers::replica::incarnation;
 use crate::clients::admin;
-use crate::laws::controller::late_hosts;
-use crate::laws::controller::logs_compared::EXCUSED_BY_COLD;
-use crate::laws::liveness;
+use crate::invariants::controller::late_hosts;
+use crate::invariants::controller::logs_compared::EXCUSED_BY_COLD;
+use crate::invariants::liveness;
 
 /// Enough for a session, a slow write of the fault phase, and a new controller.
 const HEALING_MS: u64 = 20_000;
@@ -39,7 +39,7 @@ impl World {
         }
         self.until_cluster("all brokers are unfenced", Self::are_brokers_unfenced);
         self.until_cluster("leaders are elected", |world| {
-            let image = world.laws.images.newest();
+            let image = world.invariants.images.newest();
             world.all(|it| {
                 let has_data = |id: &i32| image.has_online_replica(it, *id);
                 let eligible = it.elr().iter().filter(|_| it.isr().is_empty());
@@ -63,7 +63,8 @@ impl World {
             "leadership returns to brokers that are not demoted",
             |world| {
                 let demoted =
-                    SafeguardPolicy::resolve(world.laws.images.newest(), &world.settings).demoted();
+                    ProtectionPolicy::resolve(world.invariants.images.newest(), &world.settings)
+                        .demoted();
                 world.all(|it| {
                     it.replicas()
                         .iter()
@@ -76,21 +77,21 @@ impl World {
     }
 
     pub(super) fn until_all_take_messages(&mut self) {
-        let partitions = admin::partitions(self.laws.images.newest());
+        let partitions = admin::partitions(self.invariants.images.newest());
         let keys = partitions.map(|FoundPartition { topic, index, .. }| (topic.id(), index.0));
         let counts: Vec<_> = keys
-            .map(|key| (key, self.laws.messages.count(key)))
+            .map(|key| (key, self.invariants.messages.count(key)))
             .collect();
         self.until_cluster("all partitions take messages", |world| {
             let mut counts = counts.iter();
-            counts.all(|(key, before)| world.laws.messages.count(*key) > *before)
+            counts.all(|(key, before)| world.invariants.messages.count(*key) > *before)
         });
     }
 
     /// As in Kafka, a reassignment that replaces another one and adds nothing keeps the old list of
     /// added replicas. If it removes one of those, it never ends.
     fn cancel_stuck_reassignments(&mut self) {
-        let image = self.laws.images.newest().clone();
+        let image = self.invariants.images.newest().clone();
         for FoundPartition {
             topic,
             index,
@@ -105,12 +106,12 @@ impl World {
     }
 
     fn all(&self, holds: impl Fn(Partition<'_>) -> bool) -> bool {
-        admin::partitions(self.laws.images.newest()).all(|found| holds(found.state))
+        admin::partitions(self.invariants.images.newest()).all(|found| holds(found.state))
     }
 
     /// Those of random requests have no process.
     fn are_dead_brokers_fenced(&self) -> bool {
-        let mut registered = self.laws.images.newest().brokers().values();
+        let mut registered = self.invariants.images.newest().brokers().values();
         registered.all(|it| {
             let own = self.brokers.iter().find(|broker| broker.id == it.id.0);
             match own.and_then(|broker| broker.session.as_ref()) {
@@ -122,7 +123,7 @@ impl World {
 
     pub(super) fn are_brokers_unfenced(&self) -> bool {
         self.brokers.iter().all(|broker| {
-            let registered = self.laws.images.newest().broker(NodeId(broker.id));
+            let registered = self.invariants.images.newest().broker(NodeId(broker.id));
             let own = incarnation(broker.id, broker.life);
             registered.is_some_and(|it| it.is_active() && it.incarnation == own)
         })
@@ -146,7 +147,7 @@ impl World {
             }
         }
         liveness::in_time(what, is_done(self), || {
-            let image = self.laws.images.newest();
+            let image = self.invariants.images.newest();
             let brokers = image.brokers().values();
             let brokers = brokers.map(|it| (it.id.0, it.epoch.0, it.is_active(), &it.directories));
             let partitions =

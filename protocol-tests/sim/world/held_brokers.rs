@@ -1,5 +1,5 @@
-//! Brokers whose fetches prove a loss of metadata, among crashes, shutdowns and failovers. The law
-//! is `held_brokers_skipped`.
+//! Brokers whose fetches prove a loss of metadata, among crashes, shutdowns and failovers. The
+//! invariant is `held_brokers_skipped`.
 
 use kraftd_core::types::{Instant, NodeId};
 
@@ -8,7 +8,7 @@ use super::comparisons::Order;
 use crate::brokers::broker::Stage;
 use crate::brokers::metadata::Metadata;
 use crate::clients::admin;
-use crate::laws::copies_kept;
+use crate::invariants::copies_kept;
 
 /// Longer than the pause between two comparisons with a held broker.
 const REPETITION_MS: u64 = 6_000;
@@ -17,22 +17,23 @@ const RANDOM_STEPS: usize = 6;
 
 impl World {
     pub(super) fn hold_brokers(&mut self) {
-        self.laws.holds.has_begun = true;
-        let scenes: [fn(&mut Self, Order); 4] = [
+        self.invariants.holds.has_begun = true;
+        let scenarios: [fn(&mut Self, Order); 4] = [
             Self::hold_the_successor,
             Self::hold_all_and_give_one_copy_up,
             Self::hold_the_only_complete_replica,
             Self::hold_a_leader_without_followers,
         ];
-        let random_scenes = [Self::hold_among_random_faults as fn(&mut Self, Order); RANDOM_ROUNDS];
+        let random_scenarios =
+            [Self::hold_among_random_faults as fn(&mut Self, Order); RANDOM_ROUNDS];
 
-        for scene in scenes.into_iter().chain(random_scenes) {
+        for scenario in scenarios.into_iter().chain(random_scenarios) {
             // Otherwise a periodic election could replace the leader just before its hold.
             let order = self.order();
             self.administer(2, admin::elect(false));
             self.acknowledge_more(order[0]);
 
-            scene(self, order);
+            scenario(self, order);
 
             self.set_unclean_elections(None);
             for at in order {
@@ -53,8 +54,8 @@ impl World {
         self.until_progress("after a hold", 5);
 
         let ids = brokers.iter().map(|at| self.brokers[*at].id);
-        self.laws.holds.held.extend(ids.clone());
-        self.laws.holds.running.extend(ids);
+        self.invariants.holds.held.extend(ids.clone());
+        self.invariants.holds.running.extend(ids);
     }
 
     fn until_held(&mut self, at: usize, is_held: bool) {
@@ -67,7 +68,7 @@ impl World {
     }
 
     fn kill_broker(&mut self, at: usize) {
-        self.laws.holds.running.remove(&self.brokers[at].id);
+        self.invariants.holds.running.remove(&self.brokers[at].id);
         self.crash_in_turn(&[at]);
     }
 
@@ -75,7 +76,7 @@ impl World {
     fn give_copy_up(&mut self, at: usize) {
         self.kill_broker(at);
         self.brokers[at].metadata = Metadata::default();
-        self.laws.holds.held.remove(&self.brokers[at].id);
+        self.invariants.holds.held.remove(&self.brokers[at].id);
         self.start_in_turn(&[at]);
         self.until_held(at, false);
     }

@@ -1,5 +1,5 @@
 //! Scripts that interrupt each kind of long work in each way that `long_work.rs` counts. Each
-//! script asserts that it reaches these events; the laws do the rest.
+//! script asserts that it reaches these events; the invariants do the rest.
 //!
 //! The quorum has four voters, so that it works while one is down, cut off or removed.
 
@@ -42,8 +42,8 @@ pub(super) fn deletion(topic: String) -> Request {
 }
 
 impl World {
-    pub(super) fn interrupt(&mut self, scene: Interrupted) {
-        match scene {
+    pub(super) fn interrupt(&mut self, scenario: Interrupted) {
+        match scenario {
             Interrupted::SnapshotWrite => self.interrupt_snapshot_writes(),
             Interrupted::SnapshotTransfer => self.interrupt_snapshot_transfers(),
             Interrupted::Activation => self.interrupt_activations(),
@@ -196,7 +196,7 @@ impl World {
                 return;
             }
         }
-        law!(self.counts.contains_key(EVENT), "not reached: {EVENT}");
+        invariant!(self.counts.contains_key(EVENT), "not reached: {EVENT}");
     }
 
     fn interrupt_snapshot_transfers(&mut self) {
@@ -290,7 +290,7 @@ impl World {
         }
         self.request_at_once(7, request);
         self.until_cluster("full ISRs", |world| {
-            let partitions = admin::partitions(world.laws.images.newest());
+            let partitions = admin::partitions(world.invariants.images.newest());
             let full = partitions.filter(|found| found.state.isr().len() == brokers);
             full.count() > BULK_PARTITIONS as usize
         });
@@ -411,7 +411,7 @@ impl World {
 
     fn count_during_comparison(&mut self, event: &'static str) {
         let (_, partition) = self.partition();
-        law!(partition.leader() < 0, "not reached: {event}");
+        invariant!(partition.leader() < 0, "not reached: {event}");
         self.count(event);
     }
 }

@@ -1,5 +1,5 @@
-//! Events between two slices of an AlterPartition request. `laws/controller/isr_slices.rs` checks
-//! the slices and the response; this script only asserts that it reaches each event.
+//! Events between two slices of an AlterPartition request. `invariants/controller/isr_slices.rs`
+//! checks the slices and the response; this script only asserts that it reaches each event.
 //!
 //! Its brokers have no process, so the script alone decides when their requests arrive.
 
@@ -73,7 +73,7 @@ impl World {
     fn prepare_slices(&mut self) {
         self.request_and_wait(6, deletion(TOPIC.to_owned()));
         for id in [LEADER, FOLLOWER] {
-            if self.laws.images.newest().broker(NodeId(id)).is_none() {
+            if self.invariants.images.newest().broker(NodeId(id)).is_none() {
                 let registration = self.registration_without_process(id);
                 self.request_and_wait(4, registration);
             }
@@ -102,7 +102,7 @@ impl World {
     }
 
     fn broker_epoch(&self, id: i32) -> i64 {
-        let broker = self.laws.images.newest().broker(NodeId(id));
+        let broker = self.invariants.images.newest().broker(NodeId(id));
         broker.expect("a registered broker").epoch.0
     }
 
@@ -127,7 +127,7 @@ impl World {
         let heartbeat = BrokerHeartbeatRequest::default()
             .with_broker_id(id.into())
             .with_broker_epoch(self.broker_epoch(id))
-            .with_current_metadata_offset(self.laws.images.end().prev().0)
+            .with_current_metadata_offset(self.invariants.images.end().prev().0)
             .with_want_fence(want_fence);
         self.request_at_once(1, Request::BrokerHeartbeat(heartbeat));
         Ticket(self.tickets)
@@ -140,7 +140,7 @@ impl World {
                 .with_broker_id(BrokerId(*id))
                 .with_broker_epoch(self.broker_epoch(*id))
         }));
-        let image = self.laws.images.newest();
+        let image = self.invariants.images.newest();
         let topic = image.topic_by_name(TOPIC).expect("the script's topic");
         let partitions = topic.partitions().map(|(index, state)| {
             PartitionData::default()

@@ -6,7 +6,7 @@ use kraftd_core::types::NodeId;
 use super::World;
 use super::link::{Call, Caller};
 use crate::brokers::FIRST;
-use crate::laws::controller::late_brokers::{EXTENDED, FIRST_SESSION_MS_MAX};
+use crate::invariants::controller::late_brokers::{EXTENDED, FIRST_SESSION_MS_MAX};
 
 /// From the end of a session until the fencing is committed, with a late timer and a slow message.
 const FENCING_MS: u64 = 700;
@@ -14,7 +14,7 @@ const FENCING_MS: u64 = 700;
 impl World {
     pub(super) fn find_the_leader_late(&mut self) {
         let session_ms = self.settings.session_timeout_ms;
-        // A stuck request would crash the broker between two scenes.
+        // A stuck request would crash the broker between two scenarios.
         self.ailments.has_stuck_requests = false;
 
         // It reaches no controller for more than a session, but answers probes.
@@ -92,18 +92,18 @@ impl World {
     }
 
     fn is_first_broker_fenced(&self) -> bool {
-        let broker = self.laws.images.newest().broker(NodeId(FIRST));
+        let broker = self.invariants.images.newest().broker(NodeId(FIRST));
         broker.is_some_and(|broker| broker.fenced)
     }
 
     fn stays_unfenced_for(&mut self, ms: u64) {
         let is_fenced = self.run_until(self.now + ms, Self::is_first_broker_fenced);
-        law!(!is_fenced, "a broker that shows signs of life is fenced");
+        invariant!(!is_fenced, "a broker that shows signs of life is fenced");
     }
 
     fn is_fenced_within(&mut self, ms: u64, when: &str) {
         let is_fenced = self.run_until(self.now + ms, Self::is_first_broker_fenced);
-        law!(is_fenced, "a first session is extended {when}");
+        invariant!(is_fenced, "a first session is extended {when}");
         self.end_troubles();
     }
 }

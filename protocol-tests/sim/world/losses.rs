@@ -1,4 +1,4 @@
-//! What the laws know about losses, and no node does.
+//! What the invariants know about losses, and no node does.
 //!
 //! Committed records are forfeited once no controller holds them, or only one that an option gave
 //! up. A node that knows of their commit would reject the next leader for ever, so the operator
@@ -12,7 +12,7 @@ use super::damage::Damage;
 use super::link::State;
 use super::{Event, World};
 use crate::host::{Host, bootstrap, resolve, voters};
-use crate::laws::surveys_valid;
+use crate::invariants::surveys_valid;
 
 impl World {
     pub(super) fn host_of(&self, key: ReplicaKey) -> &Host<Event> {
@@ -30,7 +30,7 @@ impl World {
         let nodes = nodes.or_else(configured).unwrap_or_default();
         host.voters = nodes.iter().map(|node| node.key).collect();
         if self.damaged && !self.has_sound_majority(None) {
-            self.laws.losses.excuse();
+            self.invariants.losses.excuse();
         }
     }
 
@@ -66,19 +66,19 @@ impl World {
         }
     }
 
-    /// Checks the laws of recovery after a call.
+    /// Checks the invariants of recovery after a call.
     pub(super) fn check_recovery(&mut self, at: usize) {
         let Some(process) = &self.hosts[at].process else {
             return;
         };
         self.check_jump(at, process.node.raft().epoch());
         self.top_epoch = self.top_epoch.max(process.node.raft().epoch());
-        let has_invented_claims = self.has_hostile_peers || self.laws.holds.has_begun;
+        let has_invented_claims = self.has_hostile_peers || self.invariants.holds.has_begun;
         if !process.node.raft().proven_losses().is_empty() && !has_invented_claims {
-            self.laws.losses.is_proven(at);
+            self.invariants.losses.is_proven(at);
         }
         let split = process.node.raft().conflict();
-        law!(
+        invariant!(
             split.is_none(),
             "{at} has {split:?}, but each loss was accepted"
         );
@@ -109,13 +109,13 @@ impl World {
         let Some(process) = &mut self.hosts[at].process else {
             return;
         };
-        let law = &mut process.surveys;
-        (law.survey, law.bar, law.given_up) = (
+        let invariant = &mut process.surveys;
+        (invariant.survey, invariant.bar, invariant.given_up) = (
             process.node.raft().recovery_evidence().cloned(),
             None,
             Vec::new(),
         );
-        let Some(survey) = &law.survey else {
+        let Some(survey) = &invariant.survey else {
             return;
         };
         let gives_up = !survey.given_up.is_empty();
@@ -123,15 +123,15 @@ impl World {
             PeerName::Node(id) | PeerName::Moved(id) => Some(id.0 as usize - 1),
             PeerName::Bootstrap(index) => resolve(&servers[index].0),
         });
-        law.given_up = given_up.collect();
-        law.concluded(at, others.into_iter(), self.now);
+        invariant.given_up = given_up.collect();
+        invariant.concluded(at, others.into_iter(), self.now);
         if gives_up {
             self.count("survey gives up a controller");
-            self.laws.losses.excuse();
+            self.invariants.losses.excuse();
             self.at(0, Event::Settle);
         }
         if self.damaged {
-            self.laws.losses.survey_is_valid(at);
+            self.invariants.losses.survey_is_valid(at);
         }
         self.count("survey is valid");
     }
@@ -150,9 +150,9 @@ impl World {
         }
         self.examine_stopped();
         let holders = (0..self.config.listed).filter(|at| !given_up.contains(at));
-        let ends = holders.map(|at| self.laws.committed.held_by(&self.hosts[at].disk.view));
+        let ends = holders.map(|at| self.invariants.committed.held_by(&self.hosts[at].disk.view));
         let kept = ends.max().unwrap_or(Offset::ZERO);
-        if kept < self.laws.committed.end() {
+        if kept < self.invariants.committed.end() {
             self.forfeit(kept);
         }
     }
@@ -161,11 +161,11 @@ impl World {
         self.count("committed records lost with a majority");
         let line = format_args!("records from {kept} on are lost");
         self.trace.line(self.now, "world", line);
-        let lost = self.laws.committed.forfeit(kept);
-        self.laws.losses.forfeit(lost);
-        self.laws.images.forfeit(kept);
-        self.laws.numbers.forfeit(self.top_epoch);
-        self.laws.gaps.forfeit();
+        let lost = self.invariants.committed.forfeit(kept);
+        self.invariants.losses.forfeit(lost);
+        self.invariants.images.forfeit(kept);
+        self.invariants.numbers.forfeit(self.top_epoch);
+        self.invariants.gaps.forfeit();
         self.wipe_brokers();
         for at in 0..self.hosts.len() {
             self.forget_after(at, kept);
@@ -194,7 +194,10 @@ impl World {
         let host = &mut self.hosts[at];
         host.backups.retain_mut(|backup| {
             let opened = backup.open(&backup.memory.fork(), true);
-            backup.found(&opened.expect("a usable backup").recovered, &self.laws.logs);
+            backup.found(
+                &opened.expect("a usable backup").recovered,
+                &self.invariants.logs,
+            );
             backup.forget_commit_after(kept);
             !backup.has_snapshot_after(kept)
         });

@@ -14,7 +14,7 @@ use super::wall_clock::YEAR_MS;
 use crate::chance::{Span, pick};
 use crate::cluster::Cluster;
 use crate::config::Config;
-use crate::laws::{cuts_admitted, gaps_complete, liveness};
+use crate::invariants::{cuts_admitted, gaps_complete, liveness};
 use crate::mishaps::Mishap;
 use crate::shared::requests::SPARED;
 
@@ -168,7 +168,7 @@ impl World {
         self.wait(1_000);
         self.kill(at);
         self.hosts[at].disk = self.hosts[at].disk.with(snapshot);
-        self.laws.votes.data_lost(at);
+        self.invariants.votes.data_lost(at);
         (self.damaged, self.damaged_in) = (true, self.top_epoch);
         self.until("the follower notices the restore", |it| {
             it.hosts[at].loss() == Some(Loss::Copied)
@@ -183,7 +183,7 @@ impl World {
             .with_replication_factor(1);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
         let deadline = self.now + WAIT_MS;
-        while self.laws.images.newest().partitions().count() < PARTITIONS as usize {
+        while self.invariants.images.newest().partitions().count() < PARTITIONS as usize {
             liveness::in_time("a topic is created", self.now < deadline, String::new);
             let request = request.clone().with_timeout_ms(60_000);
             self.administer(7, Request::CreateTopics(request));
@@ -222,7 +222,8 @@ impl World {
     fn kill_leader_during_gap(&mut self) {
         self.create_partitions();
         self.move_all();
-        let unskipped = |it: &Self| gaps_complete::unskipped(it.laws.images.newest(), Epoch::JUMP);
+        let unskipped =
+            |it: &Self| gaps_complete::unskipped(it.invariants.images.newest(), Epoch::JUMP);
         let all = unskipped(self);
         self.until("a part of the gap is committed", |it| {
             unskipped(it) <= all / 2

@@ -79,7 +79,7 @@ use crate::brokers::broker::Broker;
 use crate::config::{Config, Kind, guard_ms};
 use crate::edges::Edge;
 use crate::host::Host;
-use crate::laws::Laws;
+use crate::invariants::Invariants;
 use crate::log::Trace;
 use crate::scenarios::Scenario;
 use crate::shared::requests::Requests;
@@ -136,7 +136,7 @@ pub(crate) struct World {
     /// The same with `prefer`.
     preferrers: Vec<usize>,
     pub trace: Trace,
-    pub laws: Laws,
+    pub invariants: Invariants,
     hosts: Vec<Host<Event>>,
     watches: Vec<Option<watch::Watch>>,
     brokers: Vec<Broker>,
@@ -199,8 +199,10 @@ impl World {
         let ids = (FIRST..).take(config.cluster.brokers);
         let brokers = ids.map(|id| Broker::new(id, &mut rng.brokers)).collect();
         let mut settings = own_draws::settings(seed, &config, &queries);
-        let mut laws = Laws::new(&config);
-        laws.guard.configure(&mut settings, guard_ms(seed, script));
+        let mut invariants = Invariants::new(&config);
+        invariants
+            .guard
+            .configure(&mut settings, guard_ms(seed, script));
         let mut world = Self {
             requests: Requests::new(settings.clone(), rng.workload.next_u64()),
             ailments: Ailments::new(seed, &config, &mut settings),
@@ -221,7 +223,7 @@ impl World {
             wall_clock: WallClock::new(seed, &config),
             queries,
             trace: Trace::new(print),
-            laws,
+            invariants,
             hosts: (0..nodes).map(|at| Host::new(at, &config)).collect(),
             watches: (0..nodes).map(|_| None).collect(),
             links: BTreeMap::new(),
@@ -330,7 +332,7 @@ impl World {
             let is_replaying =
                 replayed_end > replayed_before && !process.node.published().is_active;
             if process.idle_wakes.1 >= 200 {
-                law!(is_replaying, "{at} requests endless timers");
+                invariant!(is_replaying, "{at} requests endless timers");
                 process.idle_wakes.1 = 0;
                 self.count("excused timers of a long replay");
             }

@@ -76,7 +76,7 @@ impl World {
                 self.count("operator names the voters again");
             } else if let Some(at) = self.non_voter_with_longest_log() {
                 self.count("only a non-voter has the longest log");
-                self.laws.losses.excuse();
+                self.invariants.losses.excuse();
                 self.damage(at, Damage::Deleted);
             } else if round > 0 && self.replace_java() {
                 self.count("operator replaces Java's controllers");

@@ -24,7 +24,7 @@ impl World {
         // Only the hold protects the partition.
         self.set_default(COMPARE_MS, Some("0"));
         self.crash_in_turn(&[third, second, first]);
-        self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
+        self.brokers[first].lose_disks(&mut self.queries.rng, &mut self.invariants.messages);
         self.start_in_turn(&[second, first]);
         self.insist_across_a_failover();
         self.request_unclean_elections(60_000);
@@ -53,8 +53,8 @@ impl World {
                 request,
             ));
             self.wait(100);
-            let mut stored = self.laws.images.newest().configs();
-            law!(
+            let mut stored = self.invariants.images.newest().configs();
+            invariant!(
                 stored.all(|(_, _, settings)| settings.get(PROTECTIONS).is_none()),
                 "the protections are off, although a partition needs them"
             );

@@ -1,5 +1,5 @@
 //! The counterexamples of Raft's paper and of Ongaro's thesis. Each script asserts that it reaches
-//! the state in which a weaker rule would fail; the laws do the rest.
+//! the state in which a weaker rule would fail; the invariants do the rest.
 
 use kraftd_core::raft::{PeerRequest, Raft, Request, RoleName};
 use kraftd_core::types::{Instant, Now, OffsetAndEpoch, Timestamp};
@@ -35,9 +35,9 @@ impl World {
             Study::LeaderOfMinority => {
                 let epoch = self.raft_of(a).epoch();
                 self.connect_only(&[a, b, c, f]);
-                self.laws.stable.begin(epoch, a);
+                self.invariants.stable.begin(epoch, a);
                 self.wait(6_000);
-                self.laws.stable.end();
+                self.invariants.stable.end();
                 self.connect_only(&[a, b, f]);
                 self.reach("the leader resigns", |it| !it.raft_of(a).is_leader());
             }
@@ -73,7 +73,7 @@ impl World {
         let deadline = self.now + LIMIT_MS;
         while !is_reached(self) {
             let is_due = |it: &Self| is_reached(it) || it.events.values().any(is_lost);
-            law!(self.run_until(deadline, is_due), "not reached: {what}");
+            invariant!(self.run_until(deadline, is_due), "not reached: {what}");
             self.events.retain(|_, event| !is_lost(event));
         }
     }
@@ -122,7 +122,7 @@ impl World {
     fn try_change(&mut self, leader: usize, at: usize) -> usize {
         self.change_voter(leader, at);
         self.wait(MOMENT_MS);
-        law!(self.raft_of(leader).is_leader(), "{leader} no longer leads");
+        invariant!(self.raft_of(leader).is_leader(), "{leader} no longer leads");
         self.raft_of(leader).voters().len()
     }
 
@@ -141,7 +141,7 @@ impl World {
             let voters = voters.into_iter().flat_map(|it| it.0);
             voters.filter(|it| it.log_end >= old.offset.0).count() == 3
         });
-        law!(self.last_of(c) == old, "{c} has a record of the new epoch");
+        invariant!(self.last_of(c) == old, "{c} has a record of the new epoch");
         self.keep_down(a);
         self.elect(&[e, c, d]);
         self.reach("the replacement", |it| it.has(c, rival) && !it.has(c, old));
@@ -160,7 +160,7 @@ impl World {
         }
         self.elect(&[d, a, e]);
         let ends = [a, b, c, e].map(|at| self.last_of(at));
-        law!(
+        invariant!(
             ends.map(|end| self.has(d, end)) == [false, false, false, true]
                 && ends[3] != self.last_of(d)
                 && ends[0].epoch < ends[1].epoch
@@ -173,10 +173,10 @@ impl World {
     /// of the old voters. The request comes again after the first change has timed out.
     fn add_two_voters(&mut self, [a, b, c, d, e]: [usize; 5]) {
         self.connect_only(&[a, d, e]);
-        law!(self.try_change(a, d) == 4, "the first voter is not added");
-        law!(self.try_change(a, e) == 4, "the second voter is added");
+        invariant!(self.try_change(a, d) == 4, "the first voter is not added");
+        invariant!(self.try_change(a, e) == 4, "the second voter is added");
         self.wait(2_000);
-        law!(self.try_change(a, e) == 4, "the second voter is added");
+        invariant!(self.try_change(a, e) == 4, "the second voter is added");
         self.reach("a leader of the old voters", |it| {
             it.hosts[b].is_active() || it.hosts[c].is_active()
         });
@@ -189,16 +189,16 @@ impl World {
     /// Without two of five voters, the leader and one follower would be a majority.
     fn change_two_voters(&mut self, [a, b, c, d, observer]: [usize; 5]) {
         self.change_voter(a, observer);
-        law!(
+        invariant!(
             self.try_change(a, c) == 6,
             "a removal overtakes an addition"
         );
-        law!(self.try_change(a, observer) == 5, "no removal");
+        invariant!(self.try_change(a, observer) == 5, "no removal");
         self.connect_only(&[a, b]);
-        law!(self.try_change(a, c) == 4, "the first voter is not removed");
-        law!(self.try_change(a, d) == 4, "the second voter is removed");
+        invariant!(self.try_change(a, c) == 4, "the first voter is not removed");
+        invariant!(self.try_change(a, d) == 4, "the second voter is removed");
         self.wait(2_000);
-        law!(self.try_change(a, d) == 4, "the second voter is removed");
+        invariant!(self.try_change(a, d) == 4, "the second voter is removed");
     }
 
     /// The bug of single-server changes (raft-dev, July 2015): two leaders change the same voters
@@ -206,7 +206,7 @@ impl World {
     /// three of five.
     fn change_before_commit(&mut self, [a, b, c, d, e]: [usize; 5]) {
         self.connect_only(&[a, e]);
-        law!(self.try_change(a, e) == 5, "the voter is not added");
+        invariant!(self.try_change(a, e) == 5, "the voter is not added");
         self.until_disks_idle();
         self.keep_down(a);
         self.elect(&[b, c, d]);
@@ -214,24 +214,24 @@ impl World {
         self.reach("a follower", |it| {
             it.last_of(c).epoch == it.raft_of(b).epoch()
         });
-        law!(
+        invariant!(
             self.try_change(b, a) == 4,
             "a change before the first commit"
         );
         let rival = self.last_of(b);
         self.elect(&[a, d, e]);
         self.reach("a commit", |it| it.hosts[a].is_active());
-        law!(!self.has(a, rival), "{a} has the records of {b}");
+        invariant!(!self.has(a, rival), "{a} has the records of {b}");
     }
 
     /// Section 4.2.2 of the thesis: the leader and one follower are no majority of the new voters.
     fn remove_leader(&mut self, [a, b, c]: [usize; 3]) {
         self.connect_only(&[a, b]);
-        law!(self.try_change(a, a) == 2, "the leader is not removed");
+        invariant!(self.try_change(a, a) == 2, "the leader is not removed");
         let removal = self.last_of(a);
         self.reach("a second copy", |it| it.has(b, removal));
         self.wait(MOMENT_MS);
-        law!(
+        invariant!(
             self.raft_of(a).has_uncommitted_voter_change(),
             "the removal is committed without {c}"
         );
@@ -243,18 +243,18 @@ impl World {
     /// its vote.
     fn remove_leader_of_two(&mut self, [a, b]: [usize; 2]) {
         self.connect_only(&[a]);
-        law!(self.try_change(a, a) == 1, "the leader is not removed");
+        invariant!(self.try_change(a, a) == 1, "the leader is not removed");
         self.keep_down(a);
         self.elect(&[a, b]);
-        law!(!self.hosts[a].is_voter(), "{a} has lost its removal");
+        invariant!(!self.hosts[a].is_voter(), "{a} has lost its removal");
         self.reach("a successor", |it| it.hosts[b].is_active());
     }
 
     /// Figure 4.7 of the thesis: a voter does not learn of its removal, and asks for votes.
     fn remove_unaware_voter(&mut self, [a, d]: [usize; 2]) {
         (self.cuts[a][d], self.cuts[d][a]) = (true, true);
-        self.laws.stable.begin(self.raft_of(a).epoch(), a);
-        law!(self.try_change(a, d) == 3, "the voter is not removed");
+        self.invariants.stable.begin(self.raft_of(a).epoch(), a);
+        invariant!(self.try_change(a, d) == 3, "the voter is not removed");
         self.reach("an election", |it| {
             matches!(
                 it.raft_of(d).role_name(),
@@ -262,8 +262,8 @@ impl World {
             )
         });
         self.wait(6_000);
-        law!(self.hosts[d].is_voter(), "{d} has learned of its removal");
-        self.laws.stable.end();
+        invariant!(self.hosts[d].is_voter(), "{d} has learned of its removal");
+        self.invariants.stable.end();
     }
 
     /// Section 4.2.1 of the thesis: the node answers and fetches, but has never had all records of
@@ -284,6 +284,6 @@ impl World {
         let (leader, until) = (self.leader_now(), self.now + MOMENT_MS);
         self.change_voter(leader, d);
         self.reach_without("an answer", is_late, |it| it.now >= until);
-        law!(self.raft_of(leader).voters().len() == 3, "{d} is added");
+        invariant!(self.raft_of(leader).voters().len() == 3, "{d} is added");
     }
 }

@@ -1,8 +1,8 @@
 //! Random histories before a doubtful election: brokers restart several times, cleanly and not, and
 //! the controller's access to them fails and returns.
 //!
-//! The laws judge each decision. In half of the rounds the access also recovers in time, and the
-//! intact replicas return first. Then no history may cost a message.
+//! The invariants judge each decision. In half of the rounds the access also recovers in time, and
+//! the intact replicas return first. Then no history may cost a message.
 
 use super::World;
 use super::comparisons::Order;

@@ -1,7 +1,7 @@
 //! What the sockets show of the brokers: true signs of crashes, and during the faults false ones.
 
 use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
-use kraftd_core::controller::safeguards::{CrashSignal, PortProbe};
+use kraftd_core::controller::protections::{CrashSignal, PortProbe};
 use kraftd_core::types::{NodeId, PortState};
 
 use super::{Event, Phase, World};
@@ -42,7 +42,7 @@ impl World {
             return;
         };
         if let CrashSignal::Probed(probe, PortState::Refuses) = &*sign {
-            (self.laws.guard).doubts(raft.epoch(), probe.broker.0, None, self.now);
+            (self.invariants.guard).doubts(raft.epoch(), probe.broker.0, None, self.now);
         }
         self.input(at, kraftd_core::node::Event::Broker(sign));
     }

@@ -1,5 +1,5 @@
 //! Whole power cuts with the default wait: hosts that boot apart, holes in logs, and changes during
-//! the wait. The laws in `logs_compared.rs` judge how long each election waits.
+//! the wait. The invariants in `logs_compared.rs` judge how long each election waits.
 
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use kraftd_core::controller::Request;
@@ -12,7 +12,7 @@ use crate::brokers::FIRST;
 use crate::brokers::answers::CheckFault;
 use crate::brokers::replica::Message;
 use crate::clients::admin;
-use crate::laws::controller::{late_hosts, logs_compared};
+use crate::invariants::controller::{late_hosts, logs_compared};
 use crate::shared::requests::SPARED;
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -59,7 +59,7 @@ impl World {
         self.until_in_sync();
         let key = self.partition().0;
         self.until_cluster("messages", |world| {
-            world.laws.messages.count(key) >= MESSAGES_MIN
+            world.invariants.messages.count(key) >= MESSAGES_MIN
         });
         let leader = self.partition().1.leader();
         self.acknowledge_more((leader - FIRST) as usize)
@@ -165,7 +165,7 @@ impl World {
         if !is_loading {
             let limit = self.now + BOOT_WAITS * self.settings.log_comparison_ms;
             let has_leader = self.run_until(limit, |world| world.partition().1.leader() >= 0);
-            law!(
+            invariant!(
                 has_leader,
                 "the election waits for a broker that has long been down"
             );
@@ -246,7 +246,7 @@ impl World {
         self.start_in_turn(&ALL);
         self.until_any_leader();
         let leader = self.partition().1.leader();
-        law!(
+        invariant!(
             leader == self.brokers[outage.last].id,
             "{leader} leads with a hole"
         );
@@ -285,7 +285,7 @@ impl World {
     /// No change may give the partition a leader while the third host is down.
     fn lower_min_isr_during_a_hold(&mut self) {
         let (outage, early, late) = self.cut_power_of_one_first();
-        self.brokers[outage.last].lose_disks(&mut self.queries.rng, &mut self.laws.messages);
+        self.brokers[outage.last].lose_disks(&mut self.queries.rng, &mut self.invariants.messages);
         self.start_in_turn(&[early, outage.last]);
         self.wait(self.settings.log_comparison_ms);
         self.set_min_isr("1");
@@ -297,9 +297,11 @@ impl World {
 
     /// A controller that took over right after the change would find no claim.
     pub(super) fn until_changed_after_an_election(&mut self, is_changed: impl Fn(&Image) -> bool) {
-        self.until_cluster("the change", |world| is_changed(world.laws.images.newest()));
+        self.until_cluster("the change", |world| {
+            is_changed(world.invariants.images.newest())
+        });
         let leader = self.partition().1.leader();
-        law!(leader >= 0, "the change precedes the election");
+        invariant!(leader >= 0, "the change precedes the election");
     }
 
     /// An unclean election waits for answers, and the only target is the broker that is down.

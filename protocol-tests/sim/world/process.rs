@@ -16,7 +16,7 @@ use crate::chance::{Chance, pick};
 use crate::config::Kind;
 use crate::disk::{Change, Disk};
 use crate::host::Address;
-use crate::laws::{liveness, writes_survive};
+use crate::invariants::{liveness, writes_survive};
 use crate::process::{Clock, Process, Start};
 use crate::shared::memory::Memory;
 
@@ -51,9 +51,9 @@ impl World {
         };
         self.check_start(at, &opened.recovered);
         let host = &mut self.hosts[at];
-        host.disk.found(&opened.recovered, &self.laws.logs);
+        host.disk.found(&opened.recovered, &self.invariants.logs);
         host.disk.started(opened.recovered.quorum_state.clone());
-        self.laws.votes.durable(at, host.disk.state.as_ref());
+        self.invariants.votes.durable(at, host.disk.state.as_ref());
         host.lives += 1;
         let renames = self.config.faults.change > 0 && host.lives > 1;
         if renames && Chance(100).hits(&mut self.rng.faults) {
@@ -183,7 +183,7 @@ impl World {
                     writes_survive::holds(at, disk, found, has_stepped, &mut self.counts);
                     let disk = &mut self.hosts[at].disk;
                     disk.is_damaged |= writes_survive::is_doubted(disk, found, has_stepped);
-                    disk.found(found, &self.laws.logs);
+                    disk.found(found, &self.invariants.logs);
                 }
                 Err(fault) => liveness::halts(at, false, &fault.to_string()),
             }
@@ -213,7 +213,7 @@ impl World {
         self.input(at, node::Event::Shutdown);
     }
 
-    /// The node works on for a while, so the laws keep watching its decisions.
+    /// The node works on for a while, so the invariants keep watching its decisions.
     pub(super) fn terminate(&mut self, at: usize) {
         let host = &self.hosts[at];
         if host.is_up() && host.paused.is_none() {
@@ -315,8 +315,8 @@ impl World {
         }
         self.end_process(at);
         self.fail_requests(at);
-        self.laws.answered.process_died(at);
-        self.laws.commit.process_died(at);
+        self.invariants.answered.process_died(at);
+        self.invariants.commit.process_died(at);
         self.disconnect(at);
         let down = self.config.down.draw(&mut self.rng.faults);
         self.at(down, Event::Start(at));

@@ -1,12 +1,12 @@
 //! A client writes through a broker, while brokers are frozen, far away, restarting or fenced, and
-//! while the leader changes. `responses_held.rs` has the laws of each single response. This script
-//! also checks what the brokers really have, and how many writes a bad broker delays.
+//! while the leader changes. `responses_held.rs` has the invariants of each single response. This
+//! script also checks what the brokers really have, and how many writes a bad broker delays.
 
 use kraftd_core::types::{Offset, Ticket};
 
 use super::World;
 use crate::brokers::ailment::Ailment;
-use crate::laws::responses_held::{AT_THE_END, AT_THE_LIMIT};
+use crate::invariants::responses_held::{AT_THE_END, AT_THE_LIMIT};
 
 /// The writes of one phase of the script.
 const WRITES: usize = 8;
@@ -48,14 +48,14 @@ impl World {
         for _ in 0..WRITES {
             let end = self.write_through_a_broker();
             for broker in &self.brokers {
-                law!(
+                invariant!(
                     broker.metadata.applied >= end,
                     "a client misses its write below offset {end} at broker {}",
                     broker.id
                 );
             }
         }
-        law!(
+        invariant!(
             self.delayed_writes() == delayed,
             "a write has reached the limit among healthy brokers"
         );
@@ -63,7 +63,7 @@ impl World {
 
     fn expect_one_delayed_write(&mut self) {
         let delayed = self.count_delayed_writes();
-        law!(delayed == 1, "one bad broker has delayed {delayed} writes");
+        invariant!(delayed == 1, "one bad broker has delayed {delayed} writes");
     }
 
     /// No write waits for a broker that shuts down, or has been fenced after a crash.
@@ -74,14 +74,14 @@ impl World {
 
         self.crash_in_turn(&[at]);
         let after_crash = self.count_delayed_writes();
-        law!(
+        invariant!(
             (after_shutdown, after_crash) == (0, 0),
             "a write has waited for a fenced broker"
         );
 
         self.bring_back(at);
         let during_start = self.count_delayed_writes();
-        law!(during_start <= 1, "a starting broker delays each write");
+        invariant!(during_start <= 1, "a starting broker delays each write");
         self.expect_visible_writes();
     }
 

@@ -14,7 +14,7 @@ use crate::brokers::replica::Role;
 use crate::chance::{Span, pick};
 use crate::clients::admin;
 use crate::cluster::DYNAMIC_LEVEL;
-use crate::laws::controller::Cause;
+use crate::invariants::controller::Cause;
 
 /// Enough for a restart of the broker, or for another leader.
 const LATE_MS: Span = Span(10, 3_000);
@@ -107,7 +107,7 @@ impl World {
         }
         let answer = Box::new(answered.answer.clone());
         if answer.query.wanted == Wanted::Extents {
-            self.laws.messages.answered(&answer);
+            self.invariants.messages.answered(&answer);
             if let Some(watch) = &mut self.watches[at] {
                 watch.cause = Some(Cause::LogEnds(answered));
             }
@@ -127,7 +127,7 @@ impl World {
         if self.phase != Phase::Faults || self.queries.doubt_every == 0 {
             return;
         }
-        let (rng, image) = (&mut self.queries.rng, self.laws.images.newest());
+        let (rng, image) = (&mut self.queries.rng, self.invariants.images.newest());
         let after = rng.below(2 * self.queries.doubt_every);
         let at = rng.below(self.brokers.len() as u64) as usize;
         let is_offline = image.leaderless_count() > 0;

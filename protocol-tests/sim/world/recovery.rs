@@ -1,12 +1,12 @@
 //! Situations in which a weaker rule of recovery gives an epoch two leaders or loses committed
-//! records; see `src/core/raft/extensions/recovery/`. Each must break a law if the nodes ignore
-//! their losses.
+//! records; see `src/core/raft/extensions/recovery/`. Each must break an invariant if the nodes
+//! ignore their losses.
 
 use kraftd_core::raft::RoleName;
 
 use super::World;
 use super::damage::Damage;
-use crate::laws::liveness;
+use crate::invariants::liveness;
 use crate::scenarios::Counterexample;
 
 /// Enough for several elections.

@@ -1,6 +1,6 @@
-//! The default retention, whose last hour lasts a few seconds here. `logs_changed.rs` has the law
-//! of each deletion. The script checks the outcome: the log of the last period stays, and older
-//! goes.
+//! The default retention, whose last hour lasts a few seconds here. `logs_changed.rs` has the
+//! invariant of each deletion. The script checks the outcome: the log of the last period stays, and
+//! older goes.
 
 use kraftd_core::types::Offset;
 
@@ -10,7 +10,7 @@ use crate::edges::REPLAYABLE_MS;
 impl World {
     pub(super) fn keep_the_last_period(&mut self) {
         for round in 0..2 * self.config.voters {
-            let recent = self.laws.images.end();
+            let recent = self.invariants.images.end();
             let began = self.now;
 
             // A node reads the free space at its start too, and must not forget the period.
@@ -20,7 +20,7 @@ impl World {
 
             let is_within_period = self.now - began < REPLAYABLE_MS;
             for host in self.hosts.iter().filter(|_| is_within_period) {
-                law!(
+                invariant!(
                     host.disk.start <= recent,
                     "a log starts at {}, after the records of the last period from {recent} on",
                     host.disk.start

@@ -10,7 +10,7 @@ use kraftd_core::types::Offset;
 use super::World;
 use crate::chance::{Chance, any};
 use crate::disk::{self, partition};
-use crate::laws::cuts_admitted::{self, SilentCut};
+use crate::invariants::cuts_admitted::{self, SilentCut};
 use crate::shared::memory::Memory;
 
 const SECTOR_BYTES: usize = 512;

@@ -9,7 +9,7 @@ use super::{Event, Phase, World};
 use crate::config::{Kind, Setup};
 use crate::disk::partition;
 use crate::host::Host;
-use crate::laws::liveness;
+use crate::invariants::liveness;
 
 /// Time for progress after the faults. A slow write of the fault phase may still be open; then come
 /// timeouts and elections.
@@ -76,9 +76,10 @@ impl World {
         self.trace.line(self.now, "world", line);
         let oldest = Ticket(self.tickets);
         self.phase = Phase::Rest;
-        let is_done = |it: &Self| it.laws.answered.is_done_before(oldest) && it.all_have_all();
+        let is_done =
+            |it: &Self| it.invariants.answered.is_done_before(oldest) && it.all_have_all();
         let equal = self.run_until(self.now + REST_MS, is_done);
-        self.laws.answered.at_rest(oldest);
+        self.invariants.answered.at_rest(oldest);
         let what = "all nodes are registered and have all records";
         liveness::in_time(what, equal, || self.state());
         for host in &self.hosts {
@@ -101,7 +102,10 @@ impl World {
     }
 
     fn all_have_all(&self) -> bool {
-        let (end, image) = (self.laws.committed.end(), self.laws.images.newest());
+        let (end, image) = (
+            self.invariants.committed.end(),
+            self.invariants.images.newest(),
+        );
         let level = image.features().metadata_version();
         let registers = level.is_some_and(|it| it.controller_registration());
         self.hosts.iter().all(|host| {
@@ -153,7 +157,7 @@ impl World {
 
     /// The state of all nodes, for error messages.
     pub(super) fn state(&self) -> String {
-        let mut text = format!("{} records are committed", self.laws.committed.end());
+        let mut text = format!("{} records are committed", self.invariants.committed.end());
         for host in &self.hosts {
             text += &match host.process.as_ref().map(|it| &it.node) {
                 None => format!("; {} is down", host.key.id),

@@ -3,7 +3,7 @@
 use kraftd_core::raft::Raft;
 
 use super::{Event, World};
-use crate::laws::liveness;
+use crate::invariants::liveness;
 use crate::scenarios::Scenario;
 
 impl World {
@@ -89,7 +89,7 @@ impl World {
         let epoch = self.hosts[leader].raft().expect("a leader").epoch();
         let others = self.config.voters as u64 - 1;
         let victim = (leader + 1 + self.rng.faults.below(others) as usize) % self.config.voters;
-        self.laws.stable.begin(epoch, leader);
+        self.invariants.stable.begin(epoch, leader);
         let until = self.now + 6_000 + self.rng.faults.below(6_000);
         while self.now < until {
             self.disturb(victim);
@@ -99,7 +99,7 @@ impl World {
         self.clear_cuts();
         let calm = self.now + 3_000;
         self.run_until(calm, |_| false);
-        self.laws.stable.end();
+        self.invariants.stable.end();
         self.count("epoch stable beside a voter with bad connections");
     }
 
@@ -123,7 +123,7 @@ impl World {
 }
 
 impl Scenario {
-    /// Runs the scenario. Progress in time is a law.
+    /// Runs the scenario. Progress in time is an invariant.
     pub(crate) fn run(self, world: &mut World) {
         if self == Self::LetsObserversJoin {
             world.keep_observers_down();
@@ -139,7 +139,7 @@ impl Scenario {
             Self::Mishap(mishap) => world.mishap(mishap),
             Self::Failover(failover) => world.failover(failover),
             Self::Sick(episode) => world.episode(episode),
-            Self::Takeover(scene) => world.takeover(scene),
+            Self::Takeover(scenario) => world.takeover(scenario),
             Self::TwoHistories => {
                 let seed = world.rng.faults.next_u64();
                 let excused = crate::histories::run(&world.config, seed, &mut world.trace);

@@ -13,7 +13,7 @@ use super::link::{Call, Caller};
 use crate::brokers::FIRST;
 use crate::chance::Chance;
 use crate::clients::admin;
-use crate::laws::controller::second_processes::REFUSED;
+use crate::invariants::controller::second_processes::REFUSED;
 
 /// Its incarnation and its directory.
 const SECOND: Uuid = Uuid::from_u64_pair(0x5ec, 0x5ec);
@@ -50,14 +50,14 @@ impl World {
     /// The heartbeats have ended, so the report takes the replica out of the ISR.
     fn return_on_a_new_disk(&mut self) {
         self.brokers[0].troubles.stays_down = true;
-        self.brokers[0].stop(-1, &mut self.laws.messages);
+        self.brokers[0].stop(-1, &mut self.invariants.messages);
         self.wait(self.settings.session_timeout_ms / 2);
         self.report_directory(SECOND);
         self.reach("a smaller ISR", |world| {
             !world.claimed_partition().state.isr().contains(&FIRST)
         });
-        let broker = self.laws.images.newest().broker(NodeId(FIRST));
-        law!(
+        let broker = self.invariants.images.newest().broker(NodeId(FIRST));
+        invariant!(
             broker.is_some_and(|broker| !broker.fenced),
             "a new disk has waited for the fencing"
         );
@@ -80,7 +80,7 @@ impl World {
                 self.call(Call::new(Caller::Absent, self.leader_now(), 4, request));
             }
             let now = self.claimed_partition().state;
-            law!(
+            invariant!(
                 now.isr().contains(&FIRST) && now.directory_of(FIRST) != Some(SECOND),
                 "a second process has changed the partition after its epoch {before}"
             );
@@ -88,14 +88,14 @@ impl World {
     }
 
     fn claimed_partition(&self) -> FoundPartition<'_> {
-        admin::partitions(self.laws.images.newest())
+        admin::partitions(self.invariants.images.newest())
             .next()
             .expect("a partition")
     }
 
     fn report_directory(&mut self, directory: Uuid) {
         let found = self.claimed_partition();
-        let broker = self.laws.images.newest().broker(NodeId(FIRST));
+        let broker = self.invariants.images.newest().broker(NodeId(FIRST));
         let partition = assigned::PartitionData::default().with_partition_index(found.index.0);
         let topic = assigned::TopicData::default().with_topic_id(found.topic.id());
         let directory = assigned::DirectoryData::default()

@@ -40,14 +40,16 @@ impl World {
         match command {
             Command::Append { token, batches, .. } => {
                 let from = disk.view.end();
-                self.laws.logs.append(id, &mut disk.view, batches.clone());
+                self.invariants
+                    .logs
+                    .append(id, &mut disk.view, batches.clone());
                 let ends = disk.view.range(from, Offset(i64::MAX)).to_vec();
                 disk.open.push_back((*token, Change::Append(ends)));
                 self.maybe_crash(at, Chance(5));
             }
             Command::Truncate { token, end } => {
                 let commit = commit.unwrap_or_default();
-                self.laws.committed.truncates(id, *end, commit);
+                self.invariants.committed.truncates(id, *end, commit);
                 disk.view.truncate(*end);
                 disk.started_end = Offset::ZERO;
                 disk.open.push_back((*token, Change::Truncate(*end)));
@@ -202,7 +204,7 @@ impl World {
             if let Some(Completion::SnapshotWritten { stored, free_bytes }) = &mut completion {
                 free_bytes.get_or_insert(PLENTY_OF_BYTES);
                 let loaded = self.load(at, stored.id).map(drop);
-                law!(loaded.is_ok(), "{at} wrote a snapshot: {loaded:?}");
+                invariant!(loaded.is_ok(), "{at} wrote a snapshot: {loaded:?}");
             }
             self.deliver(at, completion.into_iter().collect());
         }
@@ -226,7 +228,7 @@ impl World {
             Completion::QuorumStateSaved(token) => {
                 let was_recovering = disk.loss.is_some_and(|it| it != Loss::Empty);
                 disk.complete(*token);
-                self.laws.votes.durable(at, disk.state.as_ref());
+                self.invariants.votes.durable(at, disk.state.as_ref());
                 if was_recovering && disk.loss.is_none() {
                     self.count("recovery complete");
                 }

@@ -5,17 +5,17 @@ use kraftd_core::types::Epoch;
 use super::World;
 use super::illness::{HUNG, Illness};
 use crate::chance::{Span, pick};
-use crate::laws::leadership_preferred::{self as law, LASTING_MS, TAKEOVER_MS};
-use crate::laws::liveness;
+use crate::invariants::leadership_preferred::{self as invariant, LASTING_MS, TAKEOVER_MS};
+use crate::invariants::liveness;
 use crate::scenarios::Takeover;
 
 impl World {
-    pub(super) fn takeover(&mut self, scene: Takeover) {
+    pub(super) fn takeover(&mut self, scenario: Takeover) {
         self.until_all_follow();
         let [own, other] = [1, 2].map(|step| (self.leader_now() + step) % self.config.voters);
         self.config.propose_every = Span(400, 800);
         self.restart_preferring(own);
-        match scene {
+        match scenario {
             Takeover::UnderWrites => {
                 // Several records arrive while a candidate stores its vote.
                 self.wait(800);
@@ -57,7 +57,7 @@ impl World {
                 self.wait(lead_ms);
                 self.restart_preferring(other);
                 self.wait(TAKEOVER_MS);
-                self.expect_no_election(law::pause_ms(2));
+                self.expect_no_election(invariant::pause_ms(2));
             }
         }
         self.config.propose_every = Span(400, 800);
@@ -78,15 +78,15 @@ impl World {
         let before = self.leader_epoch();
         let leads = self.run_until(self.now + ms, |it| it.hosts[at].is_active());
         liveness::in_time("the preferred voter leads", leads, || self.state());
-        law::took_over(at, before, self.leader_epoch());
+        invariant::took_over(at, before, self.leader_epoch());
     }
 
     fn expect_no_election(&mut self, ms: u64) {
-        self.laws
+        self.invariants
             .stable
             .begin(self.leader_epoch(), self.leader_now());
         self.wait(ms);
-        self.laws.stable.end();
+        self.invariants.stable.end();
     }
 
     /// Two short leaderships, a lasting one, and a crash.
@@ -94,7 +94,7 @@ impl World {
         self.expect_takeover(own, TAKEOVER_MS);
         for tries in [1, 2, 0] {
             self.wait(if tries == 0 { LASTING_MS } else { 500 });
-            let end = self.now + law::pause_ms(tries);
+            let end = self.now + invariant::pause_ms(tries);
             self.isolate(own);
             self.resign(own);
             self.until_leader("a successor", Some(own));

@@ -15,7 +15,7 @@ impl World {
             self.terminate(leader);
             let has_ended = |world: &Self| !world.hosts[leader].is_up();
             let is_in_time = self.run_until(self.now + 1_000 + STOP_MS, has_ended);
-            law!(is_in_time, "a controller stays although no broker stops");
+            invariant!(is_in_time, "a controller stays although no broker stops");
             self.start_again(leader);
             self.until_all_follow();
         }
@@ -53,13 +53,13 @@ impl World {
         let have_all_ended = |world: &Self| world.hosts.iter().all(|host| !host.is_up());
         let limit_ms = 9_000.min(last_delay_ms + LAST_BROKER_MS);
         let is_in_time = self.run_until(signalled_at + limit_ms, have_all_ended);
-        law!(is_in_time, "a controller needs over {limit_ms} ms to stop");
+        invariant!(is_in_time, "a controller needs over {limit_ms} ms to stop");
 
         // The last response may still be on its way.
         self.wait(STOP_MS);
         for broker in &self.brokers[..2 + usize::from(is_last_in_time)] {
             let is_clean = broker.session.is_none() && broker.clean_epoch >= 0;
-            law!(is_clean, "broker {} has not stopped cleanly", broker.id);
+            invariant!(is_clean, "broker {} has not stopped cleanly", broker.id);
         }
     }
 }

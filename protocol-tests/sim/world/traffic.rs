@@ -59,7 +59,7 @@ impl World {
         };
         self.tickets += 1;
         let ticket = Ticket(self.tickets);
-        self.laws.answered.received(ticket, to);
+        self.invariants.answered.received(ticket, to);
         let open = OpenRequest {
             by,
             to,
@@ -83,7 +83,7 @@ impl World {
         let to = self.rng.hostile.below(self.config.voters as u64) as usize;
         let state = self.hosts[to].disk.state.as_ref();
         let epoch = state.map_or(Epoch(0), |state| state.epoch);
-        let end = self.laws.committed.end();
+        let end = self.invariants.committed.end();
         let request = hostile::hostile_request(&mut self.rng.hostile, epoch, end);
         let delay = self.delay();
         self.at(delay, Event::Unsolicited(to, Box::new(request)));
@@ -93,7 +93,7 @@ impl World {
 
     /// A node sends a response.
     pub(super) fn reply(&mut self, at: usize, ticket: Ticket, answer: Answer) {
-        self.laws.answered.answered(ticket, at);
+        self.invariants.answered.answered(ticket, at);
         let open = self.open_requests.remove(&ticket).expect("it is open");
         match (&open.request, &answer) {
             (node::Request::Raft { request, .. }, Answer::Raft(response)) => {
@@ -131,12 +131,14 @@ impl World {
             Response::DescribeQuorum(it) => it.hint.epoch,
         };
         let state = self.hosts[at].disk.state.as_ref();
-        self.laws.votes.sends(at, epoch, state);
+        self.invariants.votes.sends(at, epoch, state);
         if let (Request::Vote(request), Response::Vote(vote)) = (request, response)
             && vote.granted
             && !request.pre_vote
         {
-            self.laws.votes.voted(at, epoch, request.candidate, state);
+            self.invariants
+                .votes
+                .voted(at, epoch, request.candidate, state);
             self.count("vote granted");
         }
     }

@@ -1,9 +1,9 @@
-//! A scene for each row of the wait before a doubtful election. The laws in `logs_compared.rs`
-//! notice a wait that is too long, and a wait that is too short loses messages.
+//! A scenario for each row of the wait before a doubtful election. The invariants in
+//! `logs_compared.rs` notice a wait that is too long, and a wait that is too short loses messages.
 
 use super::World;
 use super::comparisons::Order;
-use crate::laws::controller::logs_compared;
+use crate::invariants::controller::logs_compared;
 
 /// The minute of a cold broker, in multiples of the usual wait.
 const COLD_WAITS: u64 = 12;

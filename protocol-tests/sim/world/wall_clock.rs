@@ -4,7 +4,7 @@ use kraftd_core::types::{Epoch, Timestamp};
 
 use super::{Event, Phase, World};
 use crate::chance::pick;
-use crate::laws::epochs_last;
+use crate::invariants::epochs_last;
 
 const HOUR_MS: i64 = 3_600_000;
 pub(super) const YEAR_MS: i64 = 365 * 24 * HOUR_MS;

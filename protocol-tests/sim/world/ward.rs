@@ -1,4 +1,4 @@
-//! Scenes with sick brokers and no other fault, so that times and inaction can be laws.
+//! Scenarios with sick brokers and no other fault, so that times and inaction can be invariants.
 
 use kraftd_core::controller::Request;
 use kraftd_core::types::NodeId;
@@ -8,7 +8,7 @@ use crate::brokers::FIRST;
 use crate::brokers::ailment::Ailment;
 use crate::clients::admin;
 use crate::edges::Ward;
-use crate::laws::only_sick_listed::{LISTED, listed};
+use crate::invariants::only_sick_listed::{LISTED, listed};
 use crate::shared::requests::SPARED;
 
 /// What shows that the followers' network works, after a test of it has failed.
@@ -23,7 +23,7 @@ enum NewEvidence {
 }
 
 impl World {
-    pub(super) fn ward(&mut self, scene: Ward) {
+    pub(super) fn ward(&mut self, scenario: Ward) {
         let mut request = admin::create_on_all(&format!("{SPARED}1"), 3);
         if let Request::CreateTopics(it) = &mut request {
             it.topics[0].num_partitions = 6;
@@ -31,7 +31,7 @@ impl World {
         self.administer(7, request);
         self.wait(100);
         self.cure_ward();
-        match scene {
+        match scenario {
             Ward::HungDisk => self.hang_first_broker(Ailment::HungDisk),
             Ward::HungFiles => self.hang_first_broker(Ailment::HungFiles),
             Ward::Unreachable => self.cut_first_broker_off(),
@@ -50,7 +50,7 @@ impl World {
     }
 
     fn led_by_first(&self) -> usize {
-        let all = admin::partitions(self.laws.images.newest());
+        let all = admin::partitions(self.invariants.images.newest());
         all.filter(|it| it.state.leader() == FIRST).count()
     }
 
@@ -60,19 +60,19 @@ impl World {
         if ailment == Ailment::Unreachable {
             // A stall needs a write that no follower has. No other producer has a negative id.
             let mut replicas = self.brokers[0].replicas.values_mut();
-            law!(replicas.any(|it| it.produce(-1)), "it leads nothing");
+            invariant!(replicas.any(|it| it.produce(-1)), "it leads nothing");
         }
         let blind_ms = self.ailments.lag.ms * u64::from(self.settings.log_comparison_ms == 0);
         let limit_ms = blind_ms + 3 * self.settings.session_timeout_ms;
         let has_lost = self.run_until(self.now + limit_ms, |it| it.led_by_first() == 0);
-        law!(has_lost, "it leads after {limit_ms} ms of {ailment:?}");
+        invariant!(has_lost, "it leads after {limit_ms} ms of {ailment:?}");
         self.until_all_take_messages();
     }
 
     fn hang_first_broker(&mut self, ailment: Ailment) {
         self.lose_leaders(ailment);
         self.until_cluster("the hung broker is fenced", |it| {
-            let broker = it.laws.images.newest().broker(NodeId(FIRST));
+            let broker = it.invariants.images.newest().broker(NodeId(FIRST));
             broker.is_some_and(|it| it.fenced)
         });
         self.kill(self.leader_now());
@@ -87,8 +87,8 @@ impl World {
                 self.kill(self.leader_now());
             }
             self.wait(self.ailments.lag.ms / 50);
-            let (count, all) = (self.led_by_first(), listed(self.laws.images.newest()));
-            law!(
+            let (count, all) = (self.led_by_first(), listed(self.invariants.images.newest()));
+            invariant!(
                 count <= 1 && all == [FIRST],
                 "it leads {count}; {all:?} is listed"
             );
@@ -103,10 +103,10 @@ impl World {
         self.wait(2 * session_ms);
         (0..3).for_each(|at| self.afflict(at, Ailment::Unreachable, u64::MAX));
         let mut replicas = self.brokers[0].replicas.values_mut();
-        law!(replicas.any(|it| it.produce(-1)), "it leads nothing");
+        invariant!(replicas.any(|it| it.produce(-1)), "it leads nothing");
 
         let tested = |world: &Self| {
-            let mut partitions = admin::partitions(world.laws.images.newest());
+            let mut partitions = admin::partitions(world.invariants.images.newest());
             let shrunk = partitions
                 .find(|found| found.state.leader() != FIRST && found.state.isr().len() < 3)?;
             let follower = (1..3).find(|at| !shrunk.state.isr().contains(&world.brokers[*at].id));
@@ -117,11 +117,11 @@ impl World {
         tested(self).expect("no link works")
     }
 
-    /// The failover may find no candidate in an ISR that has shrunk meanwhile, so the law is that
-    /// the broker is listed.
+    /// The failover may find no candidate in an ISR that has shrunk meanwhile, so the invariant is
+    /// that the broker is listed.
     fn fail_link_tests(&mut self) {
         let session_ms = self.settings.session_timeout_ms;
-        let is_listed = |world: &Self| listed(world.laws.images.newest()) == [FIRST];
+        let is_listed = |world: &Self| listed(world.invariants.images.newest()) == [FIRST];
         let has_queries = self.settings.log_comparison_ms > 0;
 
         for evidence in [
@@ -130,7 +130,7 @@ impl World {
             NewEvidence::NextTest,
         ] {
             let (follower, leader) = self.fail_a_link_test();
-            law!(!is_listed(self), "a failover although no link works");
+            invariant!(!is_listed(self), "a failover although no link works");
             (1..3).for_each(|at| self.cure_broker(at));
 
             if evidence != NewEvidence::Return {
@@ -147,7 +147,7 @@ impl World {
                 0
             };
             let limit_ms = backoff_ms + session_ms + 500;
-            law!(
+            invariant!(
                 self.run_until(self.now + limit_ms, is_listed),
                 "no failover within {limit_ms} ms, with {evidence:?}"
             );
@@ -183,7 +183,7 @@ impl World {
             let ms = ms - self.ailments.rng.below(ms / 2);
             self.wait(ms);
             self.cure_ward();
-            law!(
+            invariant!(
                 listings(self) <= allowed,
                 "a broker is listed after {patients} had {ailment:?}"
             );

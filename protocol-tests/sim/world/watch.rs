@@ -1,15 +1,15 @@
-//! The state of the laws about decisions.
+//! The state of the invariants about decisions.
 
-use crate::laws::consensus::Witness;
-use crate::laws::controller::{Cause, Ledger};
-use crate::laws::responses_held;
+use crate::invariants::consensus::Witness;
+use crate::invariants::controller::{Cause, Ledger};
+use crate::invariants::responses_held;
 
-/// What the laws know about the decisions of one process.
+/// What the invariants know about the decisions of one process.
 pub(super) struct Watch {
     pub witness: Witness,
     /// Only of an active controller.
     pub ledger: Option<Ledger>,
     /// Of the current call, if that is a request to the controller.
     pub cause: Option<Cause>,
-    pub responses: responses_held::Law,
+    pub responses: responses_held::Invariant,
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use kraftd_common::Failure;
 use kraftd_common::reason::Reason;
-use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
+use kraftd_core::controller::protections::{ProtectionPolicy, SickBrokerAction};
 use kraftd_core::image::Image;
-use kraftd_core::types::{BrokerEpoch, Diagnosis};
+use kraftd_core::types::{BrokerEpoch, SickBroker};
 use kraftd_diagnosis::facts::broker::{BrokerFacts, BrokerRun, Brokers, MEASURING_MS_MIN};
-use kraftd_diagnosis::facts::meter::job::{MeterOptions, Pace};
-use kraftd_diagnosis::facts::meter::{MeasuringWait, Meter};
+use kraftd_diagnosis::facts::poller::job::{Pace, PollerOptions};
+use kraftd_diagnosis::facts::poller::{BrokerPoller, MeasuringWait};
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
 use kraftd_network::client::brokers::{Pool, Rounds, probe_listeners};
 use tokio::time::Instant;
@@ -39,7 +39,7 @@ const WATCH_MAX: Duration = Duration::from_millis(MEASURING_MS_MIN);
 /// The results of a watch.
 #[derive(Default)]
 pub(super) struct Watched {
-    diagnoses: Vec<(BrokerEpoch, Diagnosis)>,
+    diagnoses: Vec<(BrokerEpoch, SickBroker)>,
     measured: Brokers,
     entrances: Brokers,
     sampling: Fact<SuspectedBrokers>,
@@ -84,22 +84,22 @@ impl Extent<'_> {
     /// Whether this command must look for sick brokers itself.
     fn seeks_sick_brokers(&self, facts: &ClusterFacts, image: &Image) -> bool {
         let is_on =
-            SafeguardPolicy::resolve(image, &facts.quorum).sick_action() != SickBrokerAction::Off;
+            ProtectionPolicy::resolve(image, &facts.quorum).sick_action() != SickBrokerAction::Off;
         let is_own_task = self.new_stalls
             || facts.quorum.leader.is_none()
             || facts.quorum.needs_local_sampling(image);
         is_on && is_own_task && image.brokers().len() > 1
     }
 
-    fn meter_options(&self) -> MeterOptions {
-        MeterOptions {
+    fn poller_options(&self) -> PollerOptions {
+        PollerOptions {
             pace: Pace::Quick,
             reads_disks: self.disks,
             reads_log_ends: self.log_ends,
             compares_effective_configs: self.settings,
             measures_response_times: self.entrances,
             topic: self.topic.map(str::to_owned),
-            ..MeterOptions::default()
+            ..PollerOptions::default()
         }
     }
 }
@@ -145,7 +145,7 @@ pub(super) fn watch(
         let mut rounds = Rounds::new(Arc::clone(&pool), SAMPLE_SIZE);
         rounds.leave_out(&hidden);
         let measurement = Measurement::new(
-            Meter::new(extent.meter_options(), hidden),
+            BrokerPoller::new(extent.poller_options(), hidden),
             Arc::clone(&pool),
         );
 
@@ -213,7 +213,7 @@ impl WatchClock {
         }
     }
 
-    /// Measures the brokers for as long as the meter asks for.
+    /// Measures the brokers for as long as the poller asks for.
     async fn measure(&self, mut running: Measurement, seen: &Observation) -> Brokers {
         let image = seen.image();
         let facts = &seen.cluster;
@@ -225,13 +225,13 @@ impl WatchClock {
         loop {
             running.tick(|| (image.clone(), offset), level).await;
             let present = running.present(image, offset, level);
-            let limit = match running.meter.remaining_wait(present, is_measured) {
+            let limit = match running.poller.remaining_wait(present, is_measured) {
                 MeasuringWait::Long => WATCH_MAX,
                 MeasuringWait::Briefly => SECOND_LOOK,
                 MeasuringWait::No => FIRST_LOOK,
             };
             if self.start.elapsed() > limit {
-                return running.meter.facts(present);
+                return running.poller.facts(present);
             }
             self.announce(SECOND_LOOK, "slow, stuck or short of disk space");
         }
@@ -243,7 +243,7 @@ impl WatchClock {
         &self,
         mut rounds: Rounds,
         image: &Image,
-    ) -> (Vec<(BrokerEpoch, Diagnosis)>, Fact<SuspectedBrokers>) {
+    ) -> (Vec<(BrokerEpoch, SickBroker)>, Fact<SuspectedBrokers>) {
         let found = loop {
             let found = rounds.next(|| image.clone()).await;
             let is_clear =
@@ -259,7 +259,7 @@ impl WatchClock {
             has_sampling_ended: true,
         };
         let sampling = Fact::new(suspects, rounds.take_obstacle());
-        let with_epoch = |known: Diagnosis| Some((image.broker(known.broker)?.epoch, known));
+        let with_epoch = |known: SickBroker| Some((image.broker(known.broker)?.epoch, known));
         (found.into_iter().filter_map(with_epoch).collect(), sampling)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use kraftd_common::drill::is_drill_id;
-use kraftd_core::image::gap::EpochBump;
+use kraftd_core::image::epoch_bump::EpochBump;
 use kraftd_core::types::{NodeId, OffsetAndEpoch, Timestamp};
 use kraftd_storage::MetaProperties;
 use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};

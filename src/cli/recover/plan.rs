@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::bail;
 use kraftd_common::drill::drill_id;
-use kraftd_core::image::gap::EpochBump;
+use kraftd_core::image::epoch_bump::EpochBump;
 use kraftd_core::types::OffsetAndEpoch;
 use kraftd_security::transport::wall_clock;
 use kraftd_storage::MetaProperties;

@@ -6,7 +6,7 @@
 use core::net::IpAddr;
 use std::fmt::{self, Display, Write as _};
 
-use super::safeguards::SafeguardPolicy;
+use super::protections::ProtectionPolicy;
 use super::security::authorize::{
     operation_name, pattern_type_name, permission_name, resource_type_name,
 };
@@ -57,7 +57,7 @@ pub fn is_recorded(records: &[VersionedRecord], image: &Image, settings: &Settin
         matches!(&versioned.record, Record::Config(config)
             if config.resource_type == keys::BROKER && config.name == keys::AUDIT_RECORDS)
     };
-    SafeguardPolicy::resolve(image, settings).has_audit_records() || records.iter().any(is_switch)
+    ProtectionPolicy::resolve(image, settings).has_audit_records() || records.iter().any(is_switch)
 }
 
 /// Whether `request` may get an audit line or an audit record, so that its origin must be kept.
@@ -70,7 +70,7 @@ pub fn needs_origin(request: &Request, image: &Image, settings: &Settings) -> bo
     request.is_administrative()
         && (may_be_switch
             || is_enabled()
-            || SafeguardPolicy::resolve(image, settings).has_audit_records())
+            || ProtectionPolicy::resolve(image, settings).has_audit_records())
 }
 
 /// The sender of an administrative request, and the name of its API.

@@ -20,7 +20,7 @@ pub fn decide(
     context: &Context,
     request: Request,
 ) -> Result<Decision, ApiError> {
-    soft.safeguards.on_request(view, &request);
+    soft.protections.on_request(view, &request);
     soft.handovers.on_request(&request);
 
     match request {
@@ -30,7 +30,7 @@ pub fn decide(
         Request::AssignReplicasToDirs(body) => assign_dirs::decide(view, soft, body),
         Request::BrokerHeartbeat(body) => {
             let broker = NodeId(body.broker_id.0);
-            soft.safeguards
+            soft.protections
                 .on_heartbeat_principal(view, broker, context);
             heartbeat::decide(view, soft, body)
         }
@@ -75,9 +75,9 @@ fn prepend_deferred_elections(
     soft: &mut SoftState,
     mut decision: Decision,
 ) -> Result<Decision, ApiError> {
-    let endangered_elections = soft.safeguards.claims_erased_by(view, &decision.records);
+    let endangered_elections = soft.protections.claims_erased_by(view, &decision.records);
     let elections =
-        soft.safeguards
+        soft.protections
             .end_waits(view, &endangered_elections, decision.records.len())?;
 
     decision.records.splice(..0, elections);

@@ -27,9 +27,9 @@
 //!    into a command for the disk. `storage/store/mod.rs` executes it: `append` and `sync` in
 //!    `storage/log/mod.rs` write and fsync the segment. Meanwhile, the other voters fetch the
 //!    batch (`core/raft/leader/serve.rs`).
-//! 6. After the fsync, the store reports `Completion::Appended`. `runtime/process.rs` sends it to the
-//!    node as an event, and `core/node/completions.rs` tells Raft that the batch is on the local
-//!    disk.
+//! 6. After the fsync, the store reports `Completion::Appended`. `runtime/process.rs` sends it to
+//!    the node as an event, and `core/node/completions.rs` tells Raft that the batch is on the
+//!    local disk.
 //! 7. Once a majority has the batch on disk, `advance_high_watermark` in `core/raft/leader/mod.rs`
 //!    commits it. `handle_commit` in `core/node/load/replay.rs` publishes the new committed image
 //!    and calls `release_committed_replies` in `core/node/leader/replies.rs`. `submit.rs` returns
@@ -38,8 +38,9 @@
 //!
 //! A large request, such as an AlterPartition for thousands of partitions, continues in several
 //! steps. Its handler decides only the first partitions, and returns the rest as
-//! `Decision::unfinished`. [`works::step`] decides the rest, with other events in between. The
-//! records of each step take the path above from item 3 on, and the reply follows the last step.
+//! `Decision::unfinished`. [`sliced_requests::step`] decides the rest, with other events in
+//! between. The records of each step take the path above from item 3 on, and the reply follows the
+//! last step.
 //!
 //! # Where each request is handled
 //!
@@ -96,8 +97,8 @@
 //! | ExpireDelegationToken | `security/tokens/mod.rs` | `expire` | DelegationTokenControlManager |
 //!
 //! **Without the active controller.** Every controller serves these in
-//! `network/server/dispatch/mod.rs`, from its committed image or its own log levels. That folder also
-//! answers ApiVersions, DescribeCluster and SASL, and unwraps an Envelope. The map of the Raft
+//! `network/server/dispatch/mod.rs`, from its committed image or its own log levels. That folder
+//! also answers ApiVersions, DescribeCluster and SASL, and unwraps an Envelope. The map of the Raft
 //! requests is in `core/raft/mod.rs`.
 //!
 //! | request | file | function | in Kafka |
@@ -118,19 +119,19 @@
 //!
 //! | task | file | function | in Kafka |
 //! |---|---|---|---|
-//! | the next step of a large request | `works.rs` | `step` | none |
-//! | crash detection | `safeguards/crash_detection/mod.rs` | `run_timers` | none |
+//! | the next step of a large request | `sliced_requests.rs` | `step` | none |
+//! | crash detection | `protections/crash_detection/mod.rs` | `run_timers` | none |
 //! | expired sessions | `periodic.rs` | `fence_expired_sessions` | ReplicationControlManager |
 //! | expired tokens | `security/tokens/mod.rs` | `remove_expired` | DelegationTokenControlManager |
 //! | NoOpRecord | `periodic.rs` | `run_task` | QuorumController |
-//! | replicas on replaced disks | `safeguards/replaced_disks.rs` | `step` | none |
-//! | log comparisons | `safeguards/log_comparison/comparisons.rs` | `step` | none |
-//! | sick brokers | `safeguards/sick_brokers/failover.rs` | `step` | none |
-//! | wait-for-sync | `safeguards/wait_for_sync.rs` | `update_catching_up_brokers` | none |
+//! | replicas on replaced disks | `protections/replaced_disks.rs` | `step` | none |
+//! | log comparisons | `protections/log_comparison/comparisons.rs` | `step` | none |
+//! | sick brokers | `protections/sick_brokers/failover.rs` | `step` | none |
+//! | wait-for-sync | `protections/wait_for_sync.rs` | `update_catching_up_brokers` | none |
 //! | preferred elections | `partitions/elections.rs` | `step` | ReplicationControlManager |
 //! | unclean elections | `partitions/elections.rs` | `step` | ReplicationControlManager |
 //! | the next step of a fencing, unfencing or shutdown | `brokers/handover.rs` | `step` | none |
-//! | demoted brokers | `safeguards/demotion.rs` | `step` | none |
+//! | demoted brokers | `protections/demotion.rs` | `step` | none |
 //!
 //! # Other events
 //!
@@ -138,9 +139,9 @@
 //! |---|---|---|---|
 //! | an activation | `activation.rs` | `activation_records` | ActivationRecordsGenerator |
 //! | a heartbeat under overload | `brokers/heartbeat.rs` | `renew_session` | QuorumController |
-//! | a broker's connections close, or a port probe ends | `brokers/signs.rs` | `observe` | none |
-//! | a broker fetches the metadata log | `safeguards/events.rs` | `on_metadata_fetch` | none |
-//! | a broker answers a query about its logs | `safeguards/events.rs` | `on_answer` | none |
+//! | connections close, or a port probe ends | `brokers/crash_signals.rs` | `observe` | none |
+//! | a broker fetches the metadata log | `protections/events.rs` | `on_metadata_fetch` | none |
+//! | a broker answers a query about its logs | `protections/events.rs` | `on_answer` | none |
 //! | a request's records cannot be written | `brokers/heartbeat.rs` | `restore` | none |
 //! | a periodic task's records cannot be written | `periodic.rs` | `on_write_failed` | none |
 //! | an admin request gets its audit line | `audit.rs` | `log` | none |
@@ -156,18 +157,18 @@ pub mod features;
 pub mod levels;
 pub mod partitions;
 pub mod periodic;
+pub mod protections;
 pub mod rehearsal;
 mod requests;
 mod response_size;
-pub mod safeguards;
 pub mod security;
 mod settings;
+pub mod sliced_requests;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod topics;
 mod unfinished;
 mod view;
-pub mod works;
 
 use std::hash::Hash;
 
@@ -197,11 +198,11 @@ pub struct SoftState {
     pub topic_configs: topics::topic_config_cache::TopicConfigCache,
     /// The fencings, unfencings and controlled shutdowns that need more than one step.
     pub handovers: brokers::handover::Handovers,
-    /// The state of the safeguards, which kraftd adds to Kafka's rules for leaders and ISRs.
-    pub safeguards: safeguards::Safeguards,
+    /// The state of the protections, which kraftd adds to Kafka's rules for leaders and ISRs.
+    pub protections: protections::Protections,
     /// The queue of requests that are too large to decide at once, or that wait for a log
     /// comparison.
-    pub unfinished_requests: works::WorkQueue,
+    pub unfinished_requests: sliced_requests::WorkQueue,
     /// When the next NoOp record is due.
     pub noop_due: Instant,
     /// When the broker sessions are checked next. No session expires before that time.
@@ -232,8 +233,8 @@ impl SoftState {
             ),
             topic_configs: topics::topic_config_cache::TopicConfigCache::default(),
             handovers: brokers::handover::Handovers::new(image),
-            safeguards: safeguards::Safeguards::new(settings, image, now.instant),
-            unfinished_requests: works::WorkQueue::default(),
+            protections: protections::Protections::new(settings, image, now.instant),
+            unfinished_requests: sliced_requests::WorkQueue::default(),
             noop_due: periodic::noop_due(settings, now.instant),
             fencing_due: now.instant.plus_ms(settings.session_timeout_ms),
             tokens: security::tokens::Tokens::new(settings, now.instant),
@@ -257,7 +258,7 @@ pub struct Decision {
     /// A new kraft.version, which the quorum stores outside of these records.
     pub kraft_version: Option<KraftUpgrade>,
     /// The remaining work if the request needs more steps. `records` then covers only this step.
-    pub unfinished: Option<works::UnfinishedRequest>,
+    pub unfinished: Option<sliced_requests::UnfinishedRequest>,
 }
 
 /// A requested upgrade of kraft.version. The Raft layer checks the upgrade before any record of the
@@ -303,7 +304,7 @@ impl Decision {
     #[must_use]
     fn unfinished(records: Vec<VersionedRecord>, reply: Reply, remaining: RemainingWork) -> Self {
         Self {
-            unfinished: Some(works::UnfinishedRequest(remaining)),
+            unfinished: Some(sliced_requests::UnfinishedRequest(remaining)),
             ..Self::non_atomic(records, reply)
         }
     }

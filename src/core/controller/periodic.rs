@@ -5,7 +5,7 @@ use super::levels::metadata_version;
 use super::security::tokens;
 pub use super::settings::noop_due;
 use super::{SoftState, View};
-use crate::controller::safeguards::DecisionDraft;
+use crate::controller::protections::DecisionDraft;
 use crate::records::{NoOpRecord, Record, VersionedRecord};
 use crate::types::Instant;
 
@@ -24,23 +24,23 @@ pub fn next_due(soft: &SoftState) -> Instant {
     let other_tasks_due = elections_due
         .min(soft.tokens.next_expiry_check_at)
         .min(soft.brokers.late_brokers.probes_due())
-        .min(soft.safeguards.due());
+        .min(soft.protections.due());
     soft.noop_due.min(soft.fencing_due).min(other_tasks_due)
 }
 
 /// Runs one task that is due, sets its next deadline and returns its records. The node calls it
 /// again while something is due, and handles other events in between. Unfinished requests are
-/// handled by [`super::works::step`].
+/// handled by [`super::sliced_requests::step`].
 pub fn run(view: &View<'_>, soft: &mut SoftState) -> Vec<VersionedRecord> {
-    let mut records = soft.safeguards.draft(view);
+    let mut records = soft.protections.draft(view);
     run_task(view, soft, &mut records);
-    soft.safeguards.finish(view, records)
+    soft.protections.finish(view, records)
 }
 
 /// Runs the first task that is due. The order of the checks is the priority of the tasks.
 fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'_>) {
     let now = view.now.instant;
-    soft.safeguards
+    soft.protections
         .run_timers(view, soft.noop_due.min(soft.fencing_due));
     soft.brokers.late_brokers.queue_due_probes(view);
 
@@ -68,7 +68,7 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
     }
 
     let has_handover = soft.handovers.has_tasks();
-    let outcome = soft.safeguards.step(
+    let outcome = soft.protections.step(
         view,
         &soft.brokers,
         &mut soft.unfinished_requests,
@@ -84,13 +84,13 @@ fn run_task(view: &View<'_>, soft: &mut SoftState, records: &mut DecisionDraft<'
 
     for round in [&mut soft.preferred_elections, &mut soft.unclean_elections] {
         if round.due() <= now {
-            return round.step(view, &mut soft.safeguards, records);
+            return round.step(view, &mut soft.protections, records);
         }
     }
 
     if has_handover {
         handover::step(view, &mut soft.handovers, &mut soft.brokers, records);
-    } else if soft.safeguards.step_demotion(view, records) {
+    } else if soft.protections.step_demotion(view, records) {
         soft.preferred_elections.start(now);
     }
 }

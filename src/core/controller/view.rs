@@ -47,7 +47,7 @@ pub struct View<'a> {
     /// The newest voter set, committed or not.
     pub voters: &'a [NodeId],
     /// The sorted ids of the nodes that get no metadata, because they have some that the quorum has
-    /// lost. `safeguards/held_brokers.rs` says what follows for a broker.
+    /// lost. `protections/held_brokers.rs` says what follows for a broker.
     pub held_nodes: &'a [NodeId],
 }
 

@@ -26,7 +26,7 @@ use super::status::vitals::Vitals;
 use super::termination::Termination;
 use crate::controller::Settings;
 use crate::controller::audit::RequestOrigin;
-use crate::controller::safeguards::PortProber;
+use crate::controller::protections::PortProber;
 use crate::disk::{Command, SnapshotPart};
 use crate::image::replayer::SkippedRecords;
 use crate::raft::{self, CallFault, Input, Output, PeerResponse, Raft, RaftError, Response, Write};
@@ -248,10 +248,10 @@ impl Node {
             self.raft
                 .update_held_members(|id| image.broker(id).is_some(), now.instant);
 
-            let queries = soft.safeguards.take_comparison_queries().into_iter();
-            let queries = queries.chain(soft.safeguards.take_monitor_queries());
+            let queries = soft.protections.take_comparison_queries().into_iter();
+            let queries = queries.chain(soft.protections.take_monitor_queries());
             effects.extend(queries.map(|query| Effect::Query(Box::new(query))));
-            soft.safeguards
+            soft.protections
                 .drain_comparison_counts_into(&mut self.counters.log_comparison_counts);
         }
 
@@ -430,8 +430,8 @@ impl Node {
     }
 
     /// Builds the status of this node, except for its connections and the start time of the
-    /// process, which the runtime adds. The cost grows with the number of nodes, not with the size of
-    /// the metadata.
+    /// process, which the runtime adds. The cost grows with the number of nodes, not with the size
+    /// of the metadata.
     pub fn status(&mut self, now: Now) -> Status {
         self.counters.advance(now.instant);
         let raft = &self.raft;

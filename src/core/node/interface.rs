@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{SnapshotRules, StoredFiles};
 use crate::controller::brokers::late_brokers::LivenessProbe;
 use crate::controller::brokers::register_controller::Registration;
-use crate::controller::safeguards::{CrashSignal, PortProbe};
+use crate::controller::protections::{CrashSignal, PortProbe};
 use crate::controller::{self, Settings};
 use crate::disk::{Command, Completion, StoredSnapshot};
 use crate::image::Image;
@@ -81,7 +81,8 @@ pub enum Request {
         request: raft::Request,
     },
     /// A Fetch or FetchSnapshot whose sender is not known as a voter. Hundreds of brokers can send
-    /// these at once, so the node leaves their large reads to the runtime: see [`Answer::Download`].
+    /// these at once, so the node leaves their large reads to the runtime: see
+    /// [`Answer::Download`].
     ObserverFetch {
         listener: Arc<str>,
         request: raft::Request,

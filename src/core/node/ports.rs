@@ -3,7 +3,7 @@
 
 use super::interface::Effect;
 use crate::controller::SoftState;
-use crate::controller::safeguards::PortProber;
+use crate::controller::protections::PortProber;
 use crate::raft::Raft;
 use crate::types::Now;
 
@@ -25,5 +25,6 @@ pub(super) fn hand_over_prober(prober: PortProber, soft: &mut SoftState, raft: &
     let replicas = voters.iter().chain(&observers);
     let fetchers = replicas.filter(|replica| replica.last_fetch >= 0);
     let fetcher_ids = Vec::from_iter(fetchers.map(|replica| replica.key.id));
-    soft.safeguards.take_over(prober, &fetcher_ids, now.instant);
+    soft.protections
+        .take_over(prober, &fetcher_ids, now.instant);
 }

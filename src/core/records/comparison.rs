@@ -16,7 +16,7 @@ const VERSION: u64 = 1;
 
 /// What a comparison has shown of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum ComparisonOutcome {
     /// The replica has answered, and has shown no more than the leader has.
     Answered,
     /// The replica's log is longer or newer than the leader's, but has no proof.
@@ -31,7 +31,7 @@ pub enum Standing {
     Skipped,
 }
 
-impl Standing {
+impl ComparisonOutcome {
     const ALL: [Self; 6] = [
         Self::Answered,
         Self::Unproven,
@@ -92,7 +92,7 @@ pub struct Compared {
     pub broker: i32,
     /// The end of the replica's log, if the broker has reported it.
     pub end: Option<i64>,
-    pub standing: Standing,
+    pub standing: ComparisonOutcome,
     /// The check that has kept the replica from leading, if one has.
     pub veto: Option<Veto>,
 }
@@ -125,7 +125,7 @@ impl Comparison {
     pub fn of(record: &Record) -> Option<Self> {
         let fields = tagged::read(record, tagged::COMPARISON, VERSION)?;
         let replicas = fields["replicas"].as_array()?.iter().map(|replica| {
-            let mut standings = Standing::ALL.into_iter();
+            let mut standings = ComparisonOutcome::ALL.into_iter();
             let mut vetoes = Veto::ALL.into_iter();
             Some(Compared {
                 broker: small(&replica["broker"])?,
@@ -203,22 +203,22 @@ impl fmt::Display for Comparison {
                 (Some(end), _) if is_leader => {
                     format!("was elected with its log end at {end}")
                 }
-                (None, Standing::Skipped) if is_leader => "was elected".into(),
-                (None, Standing::Skipped) => "was not compared".into(),
+                (None, ComparisonOutcome::Skipped) if is_leader => "was elected".into(),
+                (None, ComparisonOutcome::Skipped) => "was not compared".into(),
                 (None, _) if is_leader => "was elected without having responded".into(),
-                (None, Standing::Down) => "was down or still starting".into(),
+                (None, ComparisonOutcome::Down) => "was down or still starting".into(),
                 (None, _) if replica.veto == Some(Veto::Denied) => "was not compared".into(),
                 (None, _) => "did not respond".into(),
                 (Some(end), _) if let Some(veto) = replica.veto => {
                     format!("ended at {end} but {}", describe_veto(veto))
                 }
-                (Some(end), Standing::Unproven) => {
+                (Some(end), ComparisonOutcome::Unproven) => {
                     format!("ended at {end} but was not proven more complete")
                 }
-                (Some(end), Standing::Unfinished) => {
+                (Some(end), ComparisonOutcome::Unfinished) => {
                     format!("ended at {end} but was not fully compared")
                 }
-                (Some(end), Standing::Down) => format!("ended at {end} and then stopped"),
+                (Some(end), ComparisonOutcome::Down) => format!("ended at {end} and then stopped"),
                 (Some(end), _) => format!("ended at {end}"),
             };
             format!("broker {} {what}", replica.broker)
@@ -239,11 +239,11 @@ const fn describe_veto(veto: Veto) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::Standing::*;
+    use super::ComparisonOutcome::*;
     use super::*;
 
     /// Broker 1 leads partition 0. The standings are those of the brokers from 1 on.
-    fn sample(standings: &[Standing]) -> Comparison {
+    fn sample(standings: &[ComparisonOutcome]) -> Comparison {
         let replicas = (1..).zip(standings).map(|(broker, &standing)| Compared {
             broker,
             end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn field_is_read_completely_or_not_at_all() {
         let (comparison, rescue) = (
-            sample(&Standing::ALL),
+            sample(&ComparisonOutcome::ALL),
             super::super::rescue::tests::sample(),
         );
         let record = comparison.record(Some(&rescue));

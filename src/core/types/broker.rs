@@ -27,9 +27,9 @@ pub enum Note {
         index: PartitionId,
         numbers: String,
     },
-    /// The broker is sick; see [`Diagnosis`].
+    /// The broker is sick; see [`SickBroker`].
     Sick {
-        illness: Illness,
+        illness: SickReason,
         peers: Vec<NodeId>,
     },
 }
@@ -104,7 +104,7 @@ pub enum NoteKind {
     QueryDenied = 10,
     /// The controller's queries keep failing, for this reason.
     QueryFailed = 11,
-    /// The broker is sick; see [`Diagnosis::note`].
+    /// The broker is sick; see [`SickBroker::note`].
     Sick = 12,
     /// The controller's login lacks the right with which the broker proves its id.
     Unidentified = 13,
@@ -154,7 +154,7 @@ impl NoteKind {
 
 /// The verdict on a broker that sends heartbeats, but does not work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Illness {
+pub enum SickReason {
     /// The broker stalls as a follower, copies nothing and applies no metadata.
     Hung,
     /// All followers of the broker stall, although they work.
@@ -167,7 +167,7 @@ pub enum Illness {
     Unknown,
 }
 
-impl Illness {
+impl SickReason {
     pub const ALL: [Self; 5] = [
         Self::Hung,
         Self::Unreachable,
@@ -193,15 +193,15 @@ impl Illness {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Diagnosis {
+pub struct SickBroker {
     pub broker: NodeId,
-    pub illness: Illness,
+    pub illness: SickReason,
     /// The stalled followers of an unreachable broker; otherwise the leaders behind which the
     /// broker stalls.
     pub peers: Vec<NodeId>,
 }
 
-impl Diagnosis {
+impl SickBroker {
     /// The most peers in one note, because all notes must fit into a node's local status.
     const PEERS_MAX: usize = 50;
 

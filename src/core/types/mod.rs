@@ -31,7 +31,7 @@ pub mod time;
 pub(crate) mod topic_name;
 
 pub use self::address::{Host, HostPort, java_ip_address, parse_ip_address};
-pub use broker::{BrokerNote, Diagnosis, Illness, Note, NoteKind, PortState};
+pub use broker::{BrokerNote, Note, NoteKind, PortState, SickBroker, SickReason};
 pub use edit_distance::edit_distance;
 pub use error_code::{ApiError, ErrorCode};
 pub use features::MetadataVersion;

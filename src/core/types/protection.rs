@@ -72,7 +72,7 @@ impl Protection {
 
 /// Whether a protection is in effect, the worst state first. The numbers are those on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Force {
+pub enum ProtectionState {
     Off = 0,
     Unknown = 1,
     On = 2,
@@ -81,7 +81,7 @@ pub enum Force {
     Unused = 3,
 }
 
-impl Force {
+impl ProtectionState {
     pub const ALL: [Self; 4] = [Self::Off, Self::Unknown, Self::On, Self::Unused];
 
     pub const fn name(self) -> &'static str {
@@ -91,16 +91,16 @@ impl Force {
 
 /// One protection at one controller, if that controller leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct ProtectionStatus {
     pub protection: Protection,
-    pub force: Force,
+    pub force: ProtectionState,
     /// Why the protection is not on, as a clause. If it is on, this is its limit or empty.
     pub reason: String,
     /// What turns the protection on, in whole sentences; may be empty.
     pub remedy: String,
 }
 
-impl Standing {
+impl ProtectionStatus {
     /// Whether both have the same cause, for any protections.
     pub fn is_alike(&self, other: &Self) -> bool {
         (self.force, &self.reason, &self.remedy) == (other.force, &other.reason, &other.remedy)

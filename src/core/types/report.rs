@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::credentials::CredentialReport;
-use super::protection::Standing;
+use super::protection::ProtectionStatus;
 use super::time::Timestamp;
 use super::{NodeId, Offset};
 
@@ -12,7 +12,7 @@ use super::{NodeId, Offset};
 pub struct NodeReport {
     pub refusals: Vec<Refusal>,
     pub findings: Vec<OwnFinding>,
-    pub protections: Vec<Standing>,
+    pub protections: Vec<ProtectionStatus>,
     /// The values of the keys that checks compare.
     pub settings: BTreeMap<String, String>,
     pub volume: Option<Volume>,

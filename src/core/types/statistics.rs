@@ -1,4 +1,4 @@
-//! The statistics behind Kafka's histograms and meters.
+//! The statistics behind Kafka's histograms and pollers.
 
 use super::Instant;
 

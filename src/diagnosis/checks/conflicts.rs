@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::image::{Broker, Endpoint};
-use kraftd_core::types::{Illness, NodeId, SecurityProtocol, quote};
+use kraftd_core::types::{NodeId, SecurityProtocol, SickReason, quote};
 
 use super::table::Check;
 use crate::facts::settings::{HEARTBEAT_INTERVAL_KEY, SESSION_TIMEOUT_KEY, replication_listener};
@@ -135,7 +135,7 @@ fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
         let progress = subject.facts.progress(image, *id, false);
         let is_stuck = progress.is_some_and(|progress| progress.is_stuck && progress.lag > 0);
         let stalls_for_unknown_reason = diagnoses.get(id).is_some_and(|diagnosis| {
-            diagnosis.illness == Illness::Unknown && !diagnosis.peers.is_empty()
+            diagnosis.illness == SickReason::Unknown && !diagnosis.peers.is_empty()
         });
         is_stuck || stalls_for_unknown_reason
     };

@@ -9,7 +9,7 @@ use kraftd_core::types::format::examples;
 use super::table::Check;
 use crate::facts::subject::Subject;
 use crate::finding::Finding;
-use crate::protections::rights::has_no_acl;
+use crate::protections::permissions::has_no_acl;
 
 /// Reports the brokers that the controller authorizes only because the cluster resource has no ACL.
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {

@@ -5,7 +5,7 @@ use kraftd_core::types::format::bytes;
 use kraftd_core::types::report::Volume;
 
 use super::table::Check;
-use crate::facts::meter::disks::FULL_PERCENT;
+use crate::facts::poller::disks::FULL_PERCENT;
 use crate::facts::readings::Disk;
 use crate::facts::source::SourceKind;
 use crate::facts::subject::Subject;

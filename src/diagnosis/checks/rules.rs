@@ -1,10 +1,10 @@
-//! Advice on the safeguards that only a kraftd controller has: demotion, partition limits, replaced
-//! disks, crash detection and replica comparisons.
+//! Advice on the protections that only a kraftd controller has: demotion, partition limits,
+//! replaced disks, crash detection and replica comparisons.
 
 use kraftd_core::controller::configs::own;
 use kraftd_core::controller::levels::metadata_version;
 use kraftd_core::controller::partitions::rules::ElectionRules;
-use kraftd_core::controller::safeguards::{self, BrokerList, SafeguardPolicy};
+use kraftd_core::controller::protections::{self, BrokerList, ProtectionPolicy};
 use kraftd_core::image::Broker;
 use kraftd_core::keys::{
     AUDIT_RECORDS, BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, BROKER_PARTITIONS_MAX, COMPARE_MS,
@@ -25,10 +25,10 @@ use crate::remedies::candidates::is_leader_candidate;
 const LIMIT_WARN_PERCENT: usize = 90;
 
 impl<'a> Subject<'a> {
-    /// Returns the configs of kraftd's safeguards, such as demotion and partition limits, as the
+    /// Returns the configs of kraftd's protections, such as demotion and partition limits, as the
     /// active controller applies them.
-    pub(crate) fn safeguard_policy(&self) -> SafeguardPolicy<'a> {
-        SafeguardPolicy::resolve(self.image(), self.quorum())
+    pub(crate) fn protection_policy(&self) -> ProtectionPolicy<'a> {
+        ProtectionPolicy::resolve(self.image(), self.quorum())
     }
 
     /// The rules by which the active controller elects partition leaders.
@@ -36,10 +36,10 @@ impl<'a> Subject<'a> {
         self.quorum().election_rules(self.image())
     }
 
-    /// Returns the dynamic value of a safeguard config, or else the active controller's static
+    /// Returns the dynamic value of a protection config, or else the active controller's static
     /// value. An empty value counts as unset.
-    fn safeguard_config(&self, key: &str) -> Option<&'a str> {
-        self.safeguard_policy()
+    fn protection_config(&self, key: &str) -> Option<&'a str> {
+        self.protection_policy()
             .value(key)
             .filter(|text| !text.is_empty())
     }
@@ -77,11 +77,11 @@ impl<'a> Subject<'a> {
 
     /// Whether the controller is configured to move leadership off sick brokers.
     pub(crate) fn has_sick_broker_failover(&self) -> bool {
-        self.safeguard_policy().sick_action() == safeguards::SickBrokerAction::Failover
+        self.protection_policy().sick_action() == protections::SickBrokerAction::Failover
     }
 
     pub fn demoted_brokers(&self) -> BrokerList<'a> {
-        self.safeguard_policy().demoted()
+        self.protection_policy().demoted()
     }
 }
 
@@ -156,7 +156,7 @@ fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
     let is_led_by_kraftd = !quorum.java_voters.contains(&quorum.leader?);
     if !is_led_by_kraftd
         || image.brokers().len() <= 1
-        || subject.safeguard_policy().is_off_by_opt_out(TRUSTED_DISKS)
+        || subject.protection_policy().is_off_by_opt_out(TRUSTED_DISKS)
     {
         return None;
     }
@@ -181,7 +181,7 @@ fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
 fn trusted_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     // Remind the operator to remove the config only if it is dynamic and the protections are on.
     // Otherwise, trusting new disks is taken to be a permanent choice.
-    let policy = subject.safeguard_policy();
+    let policy = subject.protection_policy();
     let value = policy
         .dynamic(TRUSTED_DISKS)
         .filter(|list| !list.is_empty() && policy.protections_enabled())?;
@@ -218,7 +218,7 @@ fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
 /// Reports the patterns of protected topics that match no topic. A pattern such as `prod-*` is
 /// valid, but does not protect the topic `prod-orders`.
 fn unused_patterns_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let configured_patterns = subject.safeguard_config(PROTECTED_TOPICS)?;
+    let configured_patterns = subject.protection_config(PROTECTED_TOPICS)?;
     let patterns = subject
         .counts
         .topic_pattern_cache
@@ -240,7 +240,7 @@ fn near_limit_finding(
     count: usize,
     usage: String,
 ) -> Option<Finding> {
-    let limit: usize = subject.safeguard_config(key)?.parse().ok()?;
+    let limit: usize = subject.protection_config(key)?.parse().ok()?;
     let text = format!("{usage}; {key} is {}.", number(limit));
     let advice = "The controller refuses partitions beyond the limit. Delete topics, add brokers, \
          or raise the limit.";
@@ -264,15 +264,15 @@ fn replica_limit_finding(subject: &Subject<'_>) -> Option<Finding> {
     Some(finding.about_brokers(vec![id]))
 }
 
-/// Reports the configured safeguards that a Java voter would ignore as the active controller.
+/// Reports the configured protections that a Java voter would ignore as the active controller.
 fn ignored_by_java_finding(subject: &Subject<'_>) -> Option<Finding> {
     let keys = Vec::from_iter(
         own::LEADER_ENFORCED_CONFIGS
             .into_iter()
             .filter(|key| match *key {
-                AUDIT_RECORDS => subject.safeguard_policy().has_audit_records(),
+                AUDIT_RECORDS => subject.protection_policy().has_audit_records(),
                 SICK_ACTION => subject.has_sick_broker_failover(),
-                _ => subject.safeguard_config(key).is_some(),
+                _ => subject.protection_config(key).is_some(),
             }),
     );
     let java_voters = &subject.quorum().java_voters;
@@ -347,7 +347,7 @@ fn query_failure_and_fix(kind: NoteKind, detail: &str) -> (String, String) {
 fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
     use NoteKind::*;
 
-    if subject.safeguard_policy().compare_ms() == 0 {
+    if subject.protection_policy().compare_ms() == 0 {
         return Vec::new();
     }
 

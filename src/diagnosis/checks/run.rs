@@ -50,7 +50,9 @@ rules! {
     };
     Source Always |input, out| out.extend(super::source::findings(input.subject));
     Agreement Always |input, out| out.extend(super::agreement::findings(input.subject));
-    Trouble ByRule |input, out| out.extend(super::trouble::findings(input.subject, input.survey));
+    Trouble ByRule |input, out| {
+        out.extend(super::unhealthy_partitions::findings(input.subject, input.survey));
+    };
     Frozen ByRule |input, out| {
         out.extend(frozen::findings(input.subject, &input.context.lost_brokers));
     };
@@ -60,14 +62,14 @@ rules! {
     Moves ByName |input, out| out.extend(super::moves::findings(input.subject, input.survey));
     Cluster ByName |input, out| out.extend(super::cluster::findings(input.subject));
     Settings ByName |input, out| out.extend(super::settings::findings(input.subject));
-    Safeguards ByName |input, out| out.extend(super::rules::findings(input.subject));
+    Protections ByName |input, out| out.extend(super::rules::findings(input.subject));
     Upgrades ByName |input, out| out.extend(super::upgrades::findings(input.subject));
     Outages ByName |input, out| out.extend(super::outages::findings(input.subject));
     Responses ByRule |input, out| out.extend(super::outages::unresponsive::findings(input.subject));
     Conflicts ByRule |input, out| out.extend(super::conflicts::findings(input.subject));
     VoterLists ByRule |input, out| out.extend(super::voter_lists::findings(input.subject));
     Limits ByRule |input, out| out.extend(super::limits::findings(input.subject));
-    InForce ByRule |input, out| out.extend(super::in_force::findings(input.subject));
+    InForce ByRule |input, out| out.extend(super::effective_configs::findings(input.subject));
     Listeners ByRule |input, out| {
         super::listeners::add_findings(input.subject, input.acceptance, out);
     };

@@ -7,7 +7,7 @@ use kraftd_core::controller::partitions::stop::blocks_writes;
 use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd_core::types::format::{count, form};
-use kraftd_core::types::{Diagnosis, Illness};
+use kraftd_core::types::{SickBroker, SickReason};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
@@ -51,7 +51,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 /// diagnosis.
 fn undiagnosed_stall_finding(
     subject: &Subject<'_>,
-    diagnoses: &BTreeMap<i32, Diagnosis>,
+    diagnoses: &BTreeMap<i32, SickBroker>,
 ) -> Option<Finding> {
     let ended_sampling = subject
         .facts
@@ -81,7 +81,7 @@ fn undiagnosed_stall_finding(
 /// to start the broker.
 pub(super) fn explains_cause(
     subject: &Subject<'_>,
-    diagnoses: &BTreeMap<i32, Diagnosis>,
+    diagnoses: &BTreeMap<i32, SickBroker>,
     cause: Cause,
     lists: &ListsByCondition,
 ) -> bool {
@@ -89,11 +89,11 @@ pub(super) fn explains_cause(
     let is_stalled_follower = |id| {
         !matches!(
             illness_of(id),
-            None | Some(Illness::Outdated | Illness::Unreachable)
+            None | Some(SickReason::Outdated | SickReason::Unreachable)
         )
     };
     let has_sick_leader =
-        |state: Partition<'_>| illness_of(state.leader()).is_some_and(Illness::is_grave);
+        |state: Partition<'_>| illness_of(state.leader()).is_some_and(SickReason::is_grave);
     let mut partitions = lists
         .iter()
         .flat_map(|listed| subject.partitions(listed))
@@ -101,7 +101,8 @@ pub(super) fn explains_cause(
 
     match cause {
         Cause::BrokerDown(id) => {
-            illness_of(id) == Some(Illness::Hung) && lists[Condition::Offline as usize].count == 0
+            illness_of(id) == Some(SickReason::Hung)
+                && lists[Condition::Offline as usize].count == 0
         }
         Cause::Lagging(id) => {
             // A sick broker on probation leads one partition as a test. If that broker is still
@@ -127,7 +128,7 @@ pub(super) fn explains_cause(
 }
 
 /// Builds the finding for a broker with a diagnosis.
-fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
+fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &SickBroker) -> Finding {
     let effects = effects_on_partitions(subject, diagnosis);
     let is_active = subject.image().is_active(diagnosis.broker.0);
 
@@ -168,38 +169,38 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Finding {
 }
 
 /// The text of the finding: what is wrong with the broker, and the evidence for that.
-fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
+fn describe_illness(diagnosis: &SickBroker, is_active: bool) -> String {
     let id = diagnosis.broker;
     let peer_count = diagnosis.peers.len();
     let peer_names = noun_with_names("broker", &diagnosis.peers);
 
     let illness_text = match diagnosis.illness {
-        Illness::Hung if !is_active || peer_count == 0 => {
+        SickReason::Hung if !is_active || peer_count == 0 => {
             "is hung: it is running, but applies no metadata, so it stays out of service".to_owned()
         }
-        Illness::Hung => {
+        SickReason::Hung => {
             format!(
                 "is hung: it is running, but replicates nothing from {peer_names}, and applies no \
                  metadata"
             )
         }
-        Illness::Unreachable => {
+        SickReason::Unreachable => {
             format!(
                 "is unreachable for its followers: {peer_names} work, but replicate nothing from \
                  it"
             )
         }
-        Illness::Lagging => {
+        SickReason::Lagging => {
             format!(
                 "is lagging: it has stopped replicating from {peer_names}, unlike other \
                  followers"
             )
         }
-        Illness::Outdated => "is outdated: it is running, but applies no metadata".to_owned(),
-        Illness::Unknown if peer_count == 0 => {
+        SickReason::Outdated => "is outdated: it is running, but applies no metadata".to_owned(),
+        SickReason::Unknown if peer_count == 0 => {
             "may be sick: it accepts connections, but responds to no request".to_owned()
         }
-        Illness::Unknown => {
+        SickReason::Unknown => {
             format!(
                 "replicates nothing from {peer_names}; the cause may be on either side or in the \
                 network"
@@ -211,16 +212,16 @@ fn describe_illness(diagnosis: &Diagnosis, is_active: bool) -> String {
 
 /// Lists the partitions that take no writes or are under-replicated because of a sick broker. Most
 /// blocked partitions still have a full ISR, because a hung leader never shrinks an ISR.
-fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Effect> {
+fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &SickBroker) -> Vec<Effect> {
     let id = diagnosis.broker.0;
     let is_relevant = |FoundPartition { state, .. }: &FoundPartition<'_>| {
         state.has_replica(id)
             && !matches!(subject.scope, Scope::Broker(only) if !state.replicas().contains(&only))
     };
     let explains_shrunk_isr = |state: Partition<'_>| match diagnosis.illness {
-        Illness::Outdated => false,
+        SickReason::Outdated => false,
         illness if state.leader() == id => illness.is_grave(),
-        illness => illness != Illness::Unreachable && !state.isr().contains(&id),
+        illness => illness != SickReason::Unreachable && !state.isr().contains(&id),
     };
     let topics = subject.image().topics_unordered();
     let topics =
@@ -287,27 +288,27 @@ fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &Diagnosis) -> Vec<Ef
 /// if it blocks writes and the stop harms no other partition.
 fn advice_and_remedies(
     subject: &Subject<'_>,
-    diagnosis: &Diagnosis,
+    diagnosis: &SickBroker,
     severity: Severity,
 ) -> (String, Vec<Remedy>) {
     let id = diagnosis.broker.0;
     let with_inspection = |advice| (advice, vec![Action::Inspect(id).into()]);
 
     let repair_advice = match diagnosis.illness {
-        Illness::Hung if !subject.image().is_active(diagnosis.broker.0) => {
+        SickReason::Hung if !subject.image().is_active(diagnosis.broker.0) => {
             return with_inspection(format!(
                 "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
                  itself. A restart may need SIGKILL."
             ));
         }
-        Illness::Outdated => {
+        SickReason::Outdated => {
             return with_inspection(format!(
                 "Broker {id} misses all leader changes. No stalled replica is known so far; if \
                  writes time out, check again after a minute. Check the broker's log and the disk \
                  of its metadata log, then restart the broker."
             ));
         }
-        Illness::Unknown => {
+        SickReason::Unknown => {
             let named_brokers = [id]
                 .into_iter()
                 .chain(diagnosis.peers.iter().map(|peer| peer.0));
@@ -318,8 +319,8 @@ fn advice_and_remedies(
                 named_brokers.map(|id| Action::Inspect(id).into()).collect(),
             );
         }
-        Illness::Hung => format!("Repair the disk of broker {id}."),
-        Illness::Unreachable => format!(
+        SickReason::Hung => format!("Repair the disk of broker {id}."),
+        SickReason::Unreachable => format!(
             "Restore the connections from the other brokers to the advertised.listeners of broker \
              {id}{}. Their logs show whether the address, the certificate or authentication is at \
              fault.",
@@ -328,7 +329,7 @@ fn advice_and_remedies(
                 .map(|endpoint| format!(": {}://{}", endpoint.name, endpoint.address()))
                 .unwrap_or_default()
         ),
-        Illness::Lagging => {
+        SickReason::Lagging => {
             return with_inspection(format!(
                 "Check the disks of broker {id} and its connections to those leaders. If a disk \
                  hangs, the partitions that this broker leads take no writes either. Run `kraftd \
@@ -351,7 +352,7 @@ fn advice_and_remedies(
     }
 
     let signal_clause = match diagnosis.illness {
-        Illness::Unreachable => "",
+        SickReason::Unreachable => "",
         _ => ", with SIGKILL: SIGTERM may never finish on a hung disk",
     };
     let mut advice = format!(

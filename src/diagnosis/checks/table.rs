@@ -52,7 +52,7 @@ pub(crate) enum Rule {
     Moves,
     Cluster,
     Settings,
-    Safeguards,
+    Protections,
     Upgrades,
     Outages,
     Responses,
@@ -176,7 +176,7 @@ checks! {
         /// A kraftd controller keeps refusing a node that has another cluster id.
         FetchRefused "fetch-refused" Quorum [OwnViews] +Cause;
         /// A kraftd controller does not elect a replica on a new disk.
-        DiskReplaced "disk-replaced" Safeguards [Metadata Leader] +Restarts;
+        DiskReplaced "disk-replaced" Protections [Metadata Leader] +Restarts;
         /// A broker has lost a log directory.
         DirectoryOffline "directory-offline" Trouble [Metadata] +Restarts;
         /// A running broker has replicas outside the ISR.
@@ -278,11 +278,11 @@ checks! {
         /// election in the last 24 hours.
         TransactionsAtRisk "transactions-at-risk" Cluster [History] +Loss;
         /// A protection is off at a voter.
-        ProtectionOff "protection-off" Safeguards [Log Voters] => KraftProtectionOff;
+        ProtectionOff "protection-off" Protections [Log Voters] => KraftProtectionOff;
         /// A kraftd controller has refused a client repeatedly.
         ClientRefused "client-refused" Quorum [OwnViews];
         /// A kraftd controller authorizes a broker only because the cluster has no ACL.
-        SuperUserMissing "super-user-missing" Safeguards [Log OwnViews] +Restarts;
+        SuperUserMissing "super-user-missing" Protections [Log OwnViews] +Restarts;
         /// A broker's directory has `*-stray` partition folders.
         StrayPartitions "stray-partitions" Source [];
         /// Writes wait for the brokers of a distant rack.
@@ -357,21 +357,21 @@ checks! {
         /// A dynamic config turns the shutdown guard off.
         GuardOff "guard-off" Cluster [Log];
         /// A broker is in `kraftd.demoted.brokers`.
-        BrokerDemoted "broker-demoted" Safeguards [Log Leader];
+        BrokerDemoted "broker-demoted" Protections [Log Leader];
         /// A broker is in `kraftd.trusted.disk.brokers`, so it may lead from a new disk.
-        DisksTrusted "disks-trusted" Safeguards [Log Leader];
+        DisksTrusted "disks-trusted" Protections [Log Leader];
         /// The cluster or a broker has reached 90 % of its partition limit.
-        PartitionLimit "partition-limit" Safeguards [Log Leader];
+        PartitionLimit "partition-limit" Protections [Log Leader];
         /// A pattern of `kraftd.protected.topics` matches no topic.
-        ProtectionUnused "protection-unused" Safeguards [Log Leader];
+        ProtectionUnused "protection-unused" Protections [Log Leader];
         /// A protection or the audit is configured, but a voter is a Java controller.
-        IgnoredByJava "ignored-by-java" Safeguards [Log Voters];
+        IgnoredByJava "ignored-by-java" Protections [Log Voters];
         /// The controller reaches no listener of a broker, so it cannot detect a crash.
-        CrashDetectionBlind "crash-detection-blind" Safeguards [Log Leader];
+        CrashDetectionBlind "crash-detection-blind" Protections [Log Leader];
         /// A partition has several replicas, and the controller cannot query a broker.
-        ComparisonBlind "comparison-blind" Safeguards [Log Leader];
+        ComparisonBlind "comparison-blind" Protections [Log Leader];
         /// Replicas have no directory id, so the controller cannot recognize a replaced disk.
-        DiskHoldBlind "disk-hold-blind" Safeguards [Log Leader] +Restarts;
+        DiskHoldBlind "disk-hold-blind" Protections [Log Leader] +Restarts;
         /// Brokers ignore a dynamic config with an invalid value, such as `log.retention.ms=60d`.
         SettingInvalid "setting-invalid" Settings [Log];
         /// Brokers ignore a read-only config that is set dynamically, such as

@@ -150,7 +150,7 @@ fn fences_crashes_despite_unclean_elections(subject: &Subject<'_>) -> bool {
     let quorum = subject.quorum();
     quorum.leader.is_some()
         && !quorum.is_led_by_java()
-        && subject.safeguard_policy().detects_all_crashes()
+        && subject.protection_policy().detects_all_crashes()
 }
 
 /// Whether a balance can move replicas to each rack that the checks count.

@@ -3,8 +3,8 @@
 use kraftd_core::image::{Broker, BrokerPhase};
 use kraftd_core::types::format::age_ms;
 
-use crate::facts::meter::WARM_UP_MS;
 use crate::facts::phase::NodePhase;
+use crate::facts::poller::WARM_UP_MS;
 use crate::facts::subject::Subject;
 use crate::facts::timeline::BrokerEvent;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::image::{ConfigMap, FoundPartition, Image, Partition, configs};
 use kraftd_core::types::format::{count, number};
-use kraftd_core::types::{Diagnosis, Illness, PartitionId};
+use kraftd_core::types::{PartitionId, SickBroker, SickReason};
 
 use crate::checks::table::{Check, CheckTrait};
 use crate::facts::cluster::ClusterFacts;
@@ -55,12 +55,12 @@ impl ClusterFacts {
     /// Whether a leader that is diagnosed as unreachable is also the source of a reassignment's
     /// copy. That copy may just saturate the leader's network link, which stalls its followers in
     /// the same way.
-    pub fn may_be_saturated(&self, image: &Image, diagnosis: &Diagnosis) -> bool {
+    pub fn may_be_saturated(&self, image: &Image, diagnosis: &SickBroker) -> bool {
         let is_copied = |partition: FoundPartition<'_>| {
             partition.state.leader() == diagnosis.broker.0
                 && copy_targets(image, self, partition).next().is_some()
         };
-        diagnosis.illness == Illness::Unreachable
+        diagnosis.illness == SickReason::Unreachable
             && image.partitions_not_fully_in_sync().any(is_copied)
     }
 }
@@ -112,18 +112,18 @@ pub(super) fn add_reassignment_as_cause(subject: &Subject<'_>, findings: &mut Ve
 /// The diagnosis that a `broker-sick` finding reports. Other findings have none.
 fn sick_broker_diagnosis<'a>(
     finding: &Finding,
-    diagnoses: &'a BTreeMap<i32, Diagnosis>,
-) -> Option<&'a Diagnosis> {
+    diagnoses: &'a BTreeMap<i32, SickBroker>,
+) -> Option<&'a SickBroker> {
     if finding.check != Check::BrokerSick {
         return None;
     }
     diagnoses.get(finding.brokers.first()?)
 }
 
-fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<i32, Diagnosis>) -> bool {
+fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<i32, SickBroker>) -> bool {
     // A hung or outdated broker applies no metadata, which no replication load explains.
     let illness = sick_broker_diagnosis(finding, diagnoses).map(|diagnosis| diagnosis.illness);
-    let applies_no_metadata = matches!(illness, Some(Illness::Hung | Illness::Outdated));
+    let applies_no_metadata = matches!(illness, Some(SickReason::Hung | SickReason::Outdated));
     finding.check.has_trait(CheckTrait::Overload) && !applies_no_metadata
 }
 
@@ -132,10 +132,10 @@ fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<i32, Diagnosis>)
 fn add_cause_to_sick_broker(
     subject: &Subject<'_>,
     finding: &mut Finding,
-    diagnosis: &Diagnosis,
+    diagnosis: &SickBroker,
     loads: &BTreeMap<i32, ReassignmentLoad>,
 ) {
-    let is_unreachable_leader = diagnosis.illness == Illness::Unreachable;
+    let is_unreachable_leader = diagnosis.illness == SickReason::Unreachable;
 
     // Check for a throttle before checking for load. The advice for load is to set a low throttle,
     // which would worsen the stall of a follower that is already throttled.
@@ -170,7 +170,7 @@ fn add_cause_to_sick_broker(
 fn likeliest_load<'a>(
     subject: &Subject<'_>,
     finding: &Finding,
-    diagnosis: Option<&Diagnosis>,
+    diagnosis: Option<&SickBroker>,
     loads: &'a BTreeMap<i32, ReassignmentLoad>,
 ) -> Option<(i32, &'a ReassignmentLoad)> {
     let involved_ids = involved_brokers(subject, finding, diagnosis);
@@ -234,7 +234,7 @@ fn add_throttle_as_cause(finding: &mut Finding, rate: u64) {
 fn involved_brokers(
     subject: &Subject<'_>,
     finding: &Finding,
-    diagnosis: Option<&Diagnosis>,
+    diagnosis: Option<&SickBroker>,
 ) -> Vec<i32> {
     let peers = diagnosis.iter().flat_map(|diagnosis| &diagnosis.peers);
     let effects = finding.effects.iter();
@@ -251,7 +251,7 @@ fn involved_brokers(
 /// Rewords the finding of an unreachable leader to say only that its followers fall behind, and
 /// drops the advice to stop the leader. A stop would only move the reassignment's load to the next
 /// leader.
-fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &Diagnosis) {
+fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &SickBroker) {
     let id = diagnosis.broker;
     let followers = noun_with_names("broker", &diagnosis.peers);
     finding.text =
@@ -264,7 +264,7 @@ fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &Diagnosi
 
 /// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
 /// nothing, but the broker may be receiving the reassignment's copy all the time.
-fn reword_stalled_follower_finding(finding: &mut Finding, diagnosis: &Diagnosis) {
+fn reword_stalled_follower_finding(finding: &mut Finding, diagnosis: &SickBroker) {
     if !diagnosis.peers.is_empty() {
         let id = diagnosis.broker;
         let leaders = noun_with_names("broker", &diagnosis.peers);

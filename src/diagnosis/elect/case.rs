@@ -164,7 +164,7 @@ impl PartitionElection {
     ) -> Self {
         let topic = partition.topic;
         let state = partition.state;
-        let rules = ElectionRules::new(subject.safeguard_policy());
+        let rules = ElectionRules::new(subject.protection_policy());
         let timeline = subject.timeline;
         let timeline_key = (topic.id(), partition.index.0);
 
@@ -284,7 +284,7 @@ impl PartitionElection {
     /// Plans the election with these options. Sets the fields `choice`, `recommended_broker`,
     /// `reorder` and `outcome`.
     fn decide(&mut self, subject: &Subject<'_>, partition: FoundPartition<'_>, options: Options) {
-        let rules = ElectionRules::new(subject.safeguard_policy());
+        let rules = ElectionRules::new(subject.protection_policy());
         let choice_result = self.choose_leader(subject, rules, partition, options);
         self.chosen_broker = choice_result.ok();
 

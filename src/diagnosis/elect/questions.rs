@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::controller::safeguards::queried_partition;
+use kraftd_core::controller::protections::queried_partition;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::damage::damage;
 use kraftd_core::types::log_end::{LogEnd, QueriedPartition, Question};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_common::reason::{Reason, Right};
-use kraftd_core::controller::safeguards::SickBrokerAction;
+use kraftd_common::reason::{Permission, Reason};
+use kraftd_core::controller::protections::SickBrokerAction;
 
 use super::broker::BrokerFacts;
 use super::subject::Subject;
@@ -70,7 +70,7 @@ impl Subject<'_> {
     /// Replaces [`Reason::NotAsked`] with [`Reason::TurnedOff`] if a config has disabled this
     /// node's queries of the brokers. Other reasons are returned unchanged.
     pub(super) fn refine_reason(&self, reason: &Reason) -> Reason {
-        let policy = self.safeguard_policy();
+        let policy = self.protection_policy();
         let are_queries_off = self.facts.local_node.as_ref().is_some_and(|node| {
             policy.sick_action() == SickBrokerAction::Off
                 || (!policy.sends_queries() && !node.status.is_observer)
@@ -120,7 +120,7 @@ impl Subject<'_> {
             let member = quorum.members.iter().find(|member| member.id == id);
             let reason = match member.and_then(|member| member.view) {
                 Some(view) if view.implementation().is_none() => {
-                    Reason::Denied(Right::DescribeCluster)
+                    Reason::Denied(Permission::DescribeCluster)
                 }
                 Some(view) => why_missing(view)?,
                 None => {

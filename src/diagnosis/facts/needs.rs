@@ -1,7 +1,7 @@
 //! The kinds of facts that checks need, and which of them are missing.
 
 use kraftd_common::reason::Reason;
-use kraftd_core::controller::safeguards::SickBrokerAction;
+use kraftd_core::controller::protections::SickBrokerAction;
 use kraftd_core::image::Image;
 use kraftd_core::types::SecurityProtocol;
 use kraftd_core::types::format::count;
@@ -9,10 +9,10 @@ use kraftd_core::types::format::count;
 use super::broker::BrokerFacts;
 use super::broker_view::BrokerView;
 use super::layout::{CONSUMER_OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use super::meter::BROKERS_FOR_COMPARISON_MIN;
 use super::missing::{
     AffectedNodes, MissingReasons, missing_everywhere, missing_if, missing_metadata_log,
 };
+use super::poller::BROKERS_FOR_COMPARISON_MIN;
 use super::subject::Subject;
 use super::voter::VoterFacts;
 
@@ -269,7 +269,7 @@ fn missing_transactions(subject: &Subject<'_>) -> MissingReasons {
 /// Why the samples of the followers' replication, from which sick brokers are detected, are
 /// missing.
 fn missing_samples(subject: &Subject<'_>) -> MissingReasons {
-    if subject.safeguard_policy().sick_action() == SickBrokerAction::Off {
+    if subject.protection_policy().sick_action() == SickBrokerAction::Off {
         return missing_everywhere(Some(Reason::TurnedOff));
     }
 

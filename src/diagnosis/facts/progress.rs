@@ -6,7 +6,7 @@ use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{count, span};
 
 use super::cluster::ClusterFacts;
-use super::meter::FOLLOWER_STUCK_AFTER_MS;
+use super::poller::FOLLOWER_STUCK_AFTER_MS;
 use super::readings::Progress;
 
 impl ClusterFacts {

@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_core::controller::partitions::rules::ElectionRules;
-use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction, StaticConfigSource};
+use kraftd_core::controller::protections::{
+    ProtectionPolicy, SickBrokerAction, StaticConfigSource,
+};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::node::Replica;
 use kraftd_core::types::format::age_ms;
-use kraftd_core::types::protection::Standing;
+use kraftd_core::types::protection::ProtectionStatus;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
 use kraftd_core::types::{
-    BrokerNote, Diagnosis, NodeId, Note, NoteKind, Offset, ReplicaKey, Timestamp, majority,
+    BrokerNote, NodeId, Note, NoteKind, Offset, ReplicaKey, SickBroker, Timestamp, majority,
 };
 
 /// How well a replica of the metadata log keeps up with the leader.
@@ -113,7 +115,7 @@ pub struct QuorumView {
     /// The voters that are known to run the Java controller.
     pub java_voters: Vec<NodeId>,
     /// The state of each protection, as each kraftd controller has reported it, by controller id.
-    pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
+    pub protections: BTreeMap<NodeId, Arc<[ProtectionStatus]>>,
     /// For a `can-stop` request, the nodes that have shown no sign of life since the request began;
     /// see [`crate::stop::LivenessProof`].
     pub unproven_nodes: BTreeSet<NodeId>,
@@ -174,8 +176,9 @@ impl QuorumView {
 
     /// The diagnosis of each sick broker, by broker id. If both the leader and this process have
     /// diagnosed a broker, the more severe diagnosis is returned.
-    pub fn diagnoses(&self) -> BTreeMap<i32, Diagnosis> {
-        let mut diagnoses = Vec::from_iter(self.broker_notes.iter().filter_map(Diagnosis::of_note));
+    pub fn diagnoses(&self) -> BTreeMap<i32, SickBroker> {
+        let mut diagnoses =
+            Vec::from_iter(self.broker_notes.iter().filter_map(SickBroker::of_note));
         diagnoses.sort_by_key(|diagnosis| (diagnosis.broker, diagnosis.illness));
         diagnoses.dedup_by_key(|diagnosis| diagnosis.broker);
         diagnoses
@@ -191,7 +194,7 @@ impl QuorumView {
         &self,
         image: &'a Image,
     ) -> impl Iterator<Item = i32> + use<'a> {
-        let sick_list = (!self.is_led_by_java()).then(|| SafeguardPolicy::sick_brokers(image));
+        let sick_list = (!self.is_led_by_java()).then(|| ProtectionPolicy::sick_brokers(image));
         let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
         sick_list.unwrap_or_default().ids().filter(is_active)
     }
@@ -216,7 +219,7 @@ impl QuorumView {
             QueryFailed,
         ];
 
-        let policy = SafeguardPolicy::resolve(image, self);
+        let policy = ProtectionPolicy::resolve(image, self);
         let leader_cannot_sample = self.is_led_by_java()
             || !policy.sends_queries()
             || self
@@ -229,12 +232,12 @@ impl QuorumView {
     }
 
     pub fn disk_warn_percent(&self, image: &Image) -> i64 {
-        SafeguardPolicy::resolve(image, self).disk_warn_percent()
+        ProtectionPolicy::resolve(image, self).disk_warn_percent()
     }
 
     /// The rules by which the active controller elects partition leaders.
     pub(crate) fn election_rules<'a>(&'a self, image: &'a Image) -> ElectionRules<'a> {
-        let rules = ElectionRules::new(SafeguardPolicy::resolve(image, self));
+        let rules = ElectionRules::new(ProtectionPolicy::resolve(image, self));
         if self.is_led_by_java() {
             rules.without_rankings()
         } else {

@@ -1,4 +1,4 @@
-//! The values that the meter measures at a broker.
+//! The values that the poller measures at a broker.
 
 use serde::{Deserialize, Serialize};
 

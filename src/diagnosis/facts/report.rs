@@ -14,7 +14,7 @@ use lz4_flex::block;
 
 use super::broker::{BrokerFacts, Brokers};
 use super::fact::Fact;
-use super::meter::Urgency as _;
+use super::poller::Urgency as _;
 use super::readings::Disk;
 
 /// The size limit of a report. The report is sent inside the node's status, so it gets half of the
@@ -123,7 +123,7 @@ fn deserialize(report: &[u8]) -> Option<Brokers> {
 mod tests {
     use kraftd_common::certificate::Validity;
     use kraftd_common::layers::Place;
-    use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Right};
+    use kraftd_common::reason::{CallStep, FailedCall, Permission, PortSymptom};
     use kraftd_core::types::Timestamp;
     use kraftd_core::types::java_order::string_hash;
 
@@ -164,7 +164,7 @@ mod tests {
                 epoch: 8,
                 is_fenced: true,
             }),
-            disks: Fact::Partial(vec![disk], Reason::Denied(Right::DescribeTopicConfigs)),
+            disks: Fact::Partial(vec![disk], Reason::Denied(Permission::DescribeTopicConfigs)),
             directory_count: Some(2),
             certificate: Fact::Known(Validity::Ends { at: Timestamp(4) }),
             stalled_coordinators: Fact::Known(vec![Default::default()]),

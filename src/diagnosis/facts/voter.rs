@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_common::reason::{FailedCall, Reason, Right};
+use kraftd_common::reason::{FailedCall, Permission, Reason};
 use kraftd_core::raft::{
     DescribeQuorumResponse, LeaderHint, LocalStatus, RaftError, VoterView, endpoint_address,
 };
@@ -259,7 +259,7 @@ impl VoterFacts {
         if self.settings.is_some() {
             None
         } else if self.denied_operations.contains(&"DESCRIBE_CONFIGS") {
-            Some(Reason::Denied(Right::DescribeConfigs))
+            Some(Reason::Denied(Permission::DescribeConfigs))
         } else {
             Some(Reason::Unanswered)
         }

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use foldhash::fast::FixedState;
 use indexmap::IndexSet;
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::controller::safeguards::SafeguardPolicy;
+use kraftd_core::controller::protections::ProtectionPolicy;
 use kraftd_core::image::{FoundPartition, Image, Partition, TopicRef};
 use kraftd_core::types::NodeId;
 use smallvec::SmallVec;
@@ -126,7 +126,7 @@ impl<'a> Plan<'a> {
 
         let moves = reassignments(&partitions, &placement);
         let loads = load_changes(&brokers_before, &placement.brokers, &moves, space);
-        let policy = SafeguardPolicy::resolve(image, request.quorum);
+        let policy = ProtectionPolicy::resolve(image, request.quorum);
         let mut failures = failure_messages(&partitions, &placement, request.goal);
         failures.extend(warnings::obstacles(policy, space, &moves, &loads));
         Ok(Self {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
-use kraftd_core::controller::safeguards::SafeguardPolicy;
+use kraftd_core::controller::protections::ProtectionPolicy;
 use kraftd_core::image::Image;
 use kraftd_core::keys::{BROKER_PARTITIONS_MAX, DISK_WARN};
 use kraftd_core::types::format::{bytes, count};
@@ -32,7 +32,7 @@ pub(super) fn all_warnings(
         exclusion_warnings(placement),
         rack_warnings(image, request, reassignments, &placement.brokers),
         Vec::from_iter(demotion_warning(
-            SafeguardPolicy::resolve(image, request.quorum),
+            ProtectionPolicy::resolve(image, request.quorum),
             reassignments,
         )),
         disk_space_warnings(space, loads, reassignments),
@@ -42,7 +42,7 @@ pub(super) fn all_warnings(
 
 /// Why a finished plan must not be executed as it is. Unlike warnings, these change the exit code.
 pub(super) fn obstacles(
-    policy: SafeguardPolicy<'_>,
+    policy: ProtectionPolicy<'_>,
     space: &DiskSpace,
     reassignments: &[Reassignment<'_>],
     loads: &[LoadChange],
@@ -209,7 +209,7 @@ fn new_replica_counts(reassignments: &[Reassignment<'_>]) -> BTreeMap<i32, usize
 
 /// Warns if the plan adds replicas to a demoted broker.
 fn demotion_warning(
-    policy: SafeguardPolicy<'_>,
+    policy: ProtectionPolicy<'_>,
     reassignments: &[Reassignment<'_>],
 ) -> Option<String> {
     let replica_counts = new_replica_counts(reassignments);
@@ -224,7 +224,7 @@ fn demotion_warning(
 
 /// Says so if the plan exceeds the limit of replicas on a broker.
 fn replica_limit_obstacle(
-    policy: SafeguardPolicy<'_>,
+    policy: ProtectionPolicy<'_>,
     reassignments: &[Reassignment<'_>],
 ) -> Option<String> {
     let replica_limit: usize = policy.value(BROKER_PARTITIONS_MAX)?.parse().ok()?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::CrashExemptions;
+use kraftd_core::controller::protections::CrashExemptions;
 use kraftd_core::image::{Image, TopicRef};
 use kraftd_core::types::Uuid;
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form, list};

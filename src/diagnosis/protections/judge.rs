@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::controller::levels::metadata_version;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use kraftd_core::controller::safeguards::{SafeguardPolicy, SickBrokerAction};
+use kraftd_core::controller::protections::{ProtectionPolicy, SickBrokerAction};
 use kraftd_core::controller::security::authorize::{AuthorizerRules, Operation};
 use kraftd_core::image::Image;
 use kraftd_core::keys::{
@@ -14,15 +14,17 @@ use kraftd_core::keys::{
 };
 use kraftd_core::types::ids::DIR_MIGRATING;
 use kraftd_core::types::log_end::QueryFailure;
-use kraftd_core::types::protection::{Force, Obstacle, Protection, Standing, Trial};
+use kraftd_core::types::protection::{
+    Obstacle, Protection, ProtectionState, ProtectionStatus, Trial,
+};
 use kraftd_core::types::quote;
 
-use super::doubts::AccessDoubts;
 use super::exemption::CrashDetectionExemption;
-use super::rights::{self, PermissionAdvisor};
+use super::permissions::{self, PermissionAdvisor};
 use super::slices::for_each_slice;
+use super::unverified_permissions::AccessDoubts;
 use crate::Check;
-use crate::facts::meter::PROBE_GROUP_PREFIX;
+use crate::facts::poller::PROBE_GROUP_PREFIX;
 use crate::facts::subject;
 use crate::wording::noun_with_names;
 
@@ -60,7 +62,7 @@ const SAME_MODE_REMEDY: &str = "Give all voters the same release and the same \
 
 /// Why a protection is not on, and how to turn it on.
 struct UnmetCondition {
-    force: Force,
+    force: ProtectionState,
     limitation: Limitation,
 }
 
@@ -89,7 +91,7 @@ impl Limitation {
 type CheckResult = Result<(), UnmetCondition>;
 
 fn unmet_condition(
-    force: Force,
+    force: ProtectionState,
     reason: impl Into<String>,
     remedy: impl Into<String>,
 ) -> CheckResult {
@@ -107,7 +109,7 @@ fn check_enabled(is_enabled: bool, config_hint: &str) -> CheckResult {
         return Ok(());
     }
     unmet_condition(
-        Force::Unused,
+        ProtectionState::Unused,
         "it is optional",
         format!("Set {config_hint}."),
     )
@@ -122,7 +124,7 @@ enum TopicRead {
 
 /// The facts from which one controller decides which of its protections are on.
 pub struct ProtectionEvidence<'a> {
-    pub policy: SafeguardPolicy<'a>,
+    pub policy: ProtectionPolicy<'a>,
     /// The user name with which the controller authenticates at the brokers, if it is known.
     pub user: Option<&'a str>,
     /// The static config of this controller's authorizer, if it has one.
@@ -138,27 +140,33 @@ pub struct ProtectionEvidence<'a> {
 
 impl ProtectionEvidence<'_> {
     /// The state of each protection, in the order of [`Protection::ALL`].
-    pub fn standings(&self) -> Vec<Standing> {
+    pub fn standings(&self) -> Vec<ProtectionStatus> {
         Vec::from_iter(Protection::ALL.map(|protection| self.standing(protection)))
     }
 
-    fn standing(&self, protection: Protection) -> Standing {
+    fn standing(&self, protection: Protection) -> ProtectionStatus {
         let (force, limitation) = match self.check(protection) {
-            Ok(()) => (Force::On, self.limitation(protection)),
+            Ok(()) => (ProtectionState::On, self.limitation(protection)),
             Err(_) if self.is_opted_out(protection) => {
                 let reason = format!("{PROTECTIONS}=false");
                 let remedy = SAME_MODE_REMEDY.to_owned();
-                (Force::Unused, Limitation { reason, remedy })
+                (ProtectionState::Unused, Limitation { reason, remedy })
             }
             // This protection needs the most permissions. It names all that are missing, so that
             // the operator can add the ACLs in one round.
-            Err(unmet) if unmet.force == Force::Off && protection == Protection::OutageReport => {
-                (Force::Off, self.with_missing_permissions(unmet.limitation))
+            Err(unmet)
+                if unmet.force == ProtectionState::Off
+                    && protection == Protection::OutageReport =>
+            {
+                (
+                    ProtectionState::Off,
+                    self.with_missing_permissions(unmet.limitation),
+                )
             }
             Err(unmet) => (unmet.force, unmet.limitation),
         };
 
-        Standing {
+        ProtectionStatus {
             protection,
             force,
             reason: limitation.reason,
@@ -233,7 +241,7 @@ impl ProtectionEvidence<'_> {
         // have added that ACL after the access test, which can be a minute old.
         topics.retain(|topic| {
             image.topic_by_name(topic).is_some()
-                && !rights::may_describe_configs(image.acls(), self.user, topic)
+                && !permissions::may_describe_configs(image.acls(), self.user, topic)
         });
         if topics.is_empty() {
             return None;
@@ -254,7 +262,7 @@ impl ProtectionEvidence<'_> {
     fn probe_group_limitation(&self) -> Option<Limitation> {
         let mut denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
         let group = denials.find_map(|denial| denial.group)?;
-        if rights::may_describe_group(self.policy.image.acls(), self.user, group) {
+        if permissions::may_describe_group(self.policy.image.acls(), self.user, group) {
             return None;
         }
 
@@ -312,7 +320,7 @@ impl ProtectionEvidence<'_> {
                 if self.topic_config_limitation().is_some()
                     || self.probe_group_limitation().is_some()
                 {
-                    return unmet_condition(Force::Off, "", "");
+                    return unmet_condition(ProtectionState::Off, "", "");
                 }
                 Ok(())
             }
@@ -347,7 +355,7 @@ impl ProtectionEvidence<'_> {
             "Remove {key} from server.properties, or with kafka-configs.sh if it \
             is a dynamic config."
         );
-        unmet_condition(Force::Off, format!("{key}={value}"), remedy)
+        unmet_condition(ProtectionState::Off, format!("{key}={value}"), remedy)
     }
 
     fn active_brokers(&self) -> impl Iterator<Item = i32> {
@@ -369,7 +377,7 @@ impl ProtectionEvidence<'_> {
     /// Otherwise the protection's state is unknown.
     fn check_all_brokers_tested(&self, has_result: impl Fn(&Trial) -> bool) -> CheckResult {
         if self.active_brokers().next().is_none() {
-            return unmet_condition(Force::Unknown, "no broker is running", "");
+            return unmet_condition(ProtectionState::Unknown, "no broker is running", "");
         }
 
         let lacks_result = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
@@ -378,7 +386,7 @@ impl ProtectionEvidence<'_> {
             return Ok(());
         }
         let reason = format!("{} not responded yet", brokers_have(&untested_brokers));
-        unmet_condition(Force::Unknown, reason, "")
+        unmet_condition(ProtectionState::Unknown, reason, "")
     }
 
     /// Checks that crash detection is enabled, and that the controller can connect to a port of
@@ -394,7 +402,7 @@ impl ProtectionEvidence<'_> {
                 brokers_have(&unreachable_brokers)
             );
             return unmet_condition(
-                Force::Off,
+                ProtectionState::Off,
                 reason,
                 "Let the controller connect to one advertised listener of each broker.",
             );
@@ -414,7 +422,11 @@ impl ProtectionEvidence<'_> {
 
         if !metadata_version(self.policy.image).directory_assignment() {
             let remedy = "Upgrade metadata.version to 3.7-IV2 or newer.";
-            return unmet_condition(Force::Off, "the metadata has no directory ids", remedy);
+            return unmet_condition(
+                ProtectionState::Off,
+                "the metadata has no directory ids",
+                remedy,
+            );
         }
         if self.brokers_without_directory_ids.is_empty() {
             return Ok(());
@@ -423,7 +435,11 @@ impl ProtectionEvidence<'_> {
             "{} replicas without a directory id",
             brokers_have(self.brokers_without_directory_ids)
         );
-        unmet_condition(Force::Off, reason, "Restart these brokers, one at a time.")
+        unmet_condition(
+            ProtectionState::Off,
+            reason,
+            "Restart these brokers, one at a time.",
+        )
     }
 
     /// Checks that the monitoring of brokers is not turned off, and that its queries to the brokers
@@ -462,7 +478,7 @@ impl ProtectionEvidence<'_> {
         let has_answered = |trial: &Trial| trial.has_read == Some(true) || trial.obstacle.is_some();
         if self.brokers_whose_test(has_answered).is_empty() {
             return unmet_condition(
-                Force::Unknown,
+                ProtectionState::Unknown,
                 "there is no topic with a leader on which to test the permissions",
                 "Create a topic, or wait until one has a leader.",
             );
@@ -488,13 +504,13 @@ impl ProtectionEvidence<'_> {
         let reason =
             format!("the controller has not tested {test_target} with the current ACLs yet");
         let remedy = "Try again in a few seconds. Only a topic with a leader can be tested.";
-        unmet_condition(Force::Unknown, reason, remedy)
+        unmet_condition(ProtectionState::Unknown, reason, remedy)
     }
 
     /// Checks that no broker refuses to describe its log directories and its config.
     fn check_cluster_permissions(&self) -> CheckResult {
         match self.cluster_limitation() {
-            Some(denial) => unmet_condition(Force::Off, denial.reason, denial.remedy),
+            Some(denial) => unmet_condition(ProtectionState::Off, denial.reason, denial.remedy),
             None => Ok(()),
         }
     }
@@ -509,7 +525,7 @@ impl ProtectionEvidence<'_> {
         write_advice(&PermissionAdvisor {
             acls: self.policy.image.acls(),
             user: self.user,
-            denies_without_acl: rights::denies_without_acl(self.authorizer, self.trials()),
+            denies_without_acl: permissions::denies_without_acl(self.authorizer, self.trials()),
         })
     }
 
@@ -571,7 +587,11 @@ impl ProtectionEvidence<'_> {
             }
         };
 
-        unmet_condition(Force::Off, format!("{reason_prefix} {problem}"), remedy)
+        unmet_condition(
+            ProtectionState::Off,
+            format!("{reason_prefix} {problem}"),
+            remedy,
+        )
     }
 }
 

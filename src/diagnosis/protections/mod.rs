@@ -1,18 +1,18 @@
 //! `kraftd protections`: which protections are on at each voter. All voters matter, because any of
 //! them can become the active controller.
 
-pub mod doubts;
 pub mod exemption;
 pub mod judge;
 pub(crate) mod mode;
-pub mod rights;
+pub mod permissions;
 mod slices;
+pub mod unverified_permissions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{form, list};
-use kraftd_core::types::protection::{Force, Protection, Standing};
+use kraftd_core::types::protection::{Protection, ProtectionState, ProtectionStatus};
 use serde_json::{Value, json};
 
 use super::checks::table::Check;
@@ -25,14 +25,14 @@ const SWITCH_TO_KRAFTD_ADVICE: &str = "Switch it to kraftd: see docs/guide/switc
 /// The state of each protection at each voter.
 pub struct ProtectionTable {
     /// For each voter, the state of its protections in the order of [`Protection::ALL`].
-    pub states_by_voter: BTreeMap<NodeId, Vec<Standing>>,
+    pub states_by_voter: BTreeMap<NodeId, Vec<ProtectionStatus>>,
     java_voters: BTreeSet<NodeId>,
 }
 
 /// A group of protections that are off, unknown or limited at the same voters for the same reason.
 pub struct ProtectionGap<'a> {
     /// The state, the reason and the fix, which are the same for all these voters and protections.
-    pub shared_state: &'a Standing,
+    pub shared_state: &'a ProtectionStatus,
     pub voters: Vec<NodeId>,
     pub protections: Vec<Protection>,
 }
@@ -55,17 +55,17 @@ impl ProtectionTable {
             // The state, reason and fix to use for each protection that the voter has not reported.
             let (force, reason, remedy) = match quorum.protections.get(&id) {
                 _ if quorum.java_voters.contains(&id) => (
-                    Force::Off,
+                    ProtectionState::Off,
                     "it runs the Java controller",
                     SWITCH_TO_KRAFTD_ADVICE,
                 ),
                 None => (
-                    Force::Unknown,
+                    ProtectionState::Unknown,
                     "it has not responded",
                     "See `kraftd quorum`.",
                 ),
                 Some(_) => (
-                    Force::Unknown,
+                    ProtectionState::Unknown,
                     "it is starting, or runs an older kraftd",
                     "",
                 ),
@@ -73,7 +73,7 @@ impl ProtectionTable {
 
             Vec::from_iter(Protection::ALL.map(|protection| {
                 let standing = quorum.standing_at(id, protection);
-                standing.cloned().unwrap_or_else(|| Standing {
+                standing.cloned().unwrap_or_else(|| ProtectionStatus {
                     protection,
                     force,
                     reason: reason.to_owned(),
@@ -93,7 +93,7 @@ impl ProtectionTable {
     }
 
     /// The table for a single voter that runs kraftd.
-    pub fn for_one_voter(id: NodeId, standings: Vec<Standing>) -> Self {
+    pub fn for_one_voter(id: NodeId, standings: Vec<ProtectionStatus>) -> Self {
         Self {
             states_by_voter: [(id, standings)].into(),
             java_voters: BTreeSet::new(),
@@ -101,7 +101,10 @@ impl ProtectionTable {
     }
 
     /// The state of one protection at each voter.
-    pub fn states_of(&self, protection: Protection) -> impl Iterator<Item = (NodeId, &Standing)> {
+    pub fn states_of(
+        &self,
+        protection: Protection,
+    ) -> impl Iterator<Item = (NodeId, &ProtectionStatus)> {
         self.states_by_voter
             .iter()
             .map(move |(id, voter_states)| (*id, &voter_states[protection as usize]))
@@ -111,16 +114,16 @@ impl ProtectionTable {
     /// kraftd voter must report that they are turned off. Each other voter must report the same,
     /// run the Java controller, or not have responded.
     fn is_opted_out(&self) -> bool {
-        let has_opted_out = |voter_states: &Vec<Standing>| {
+        let has_opted_out = |voter_states: &Vec<ProtectionStatus>| {
             let mut default_protections = voter_states
                 .iter()
                 .filter(|standing| !standing.protection.is_optional());
-            default_protections.any(|standing| standing.force == Force::Unused)
+            default_protections.any(|standing| standing.force == ProtectionState::Unused)
         };
-        let agrees = |(id, voter_states): (&NodeId, &Vec<Standing>)| {
+        let agrees = |(id, voter_states): (&NodeId, &Vec<ProtectionStatus>)| {
             let is_unreported = voter_states
                 .iter()
-                .all(|standing| standing.force == Force::Unknown);
+                .all(|standing| standing.force == ProtectionState::Unknown);
             has_opted_out(voter_states) || self.is_java(*id) || is_unreported
         };
         self.states_by_voter.values().any(has_opted_out) && self.states_by_voter.iter().all(agrees)
@@ -130,7 +133,7 @@ impl ProtectionTable {
     /// expected unless the operator has opted out. Any protection is also expected once some voter
     /// has it on, unless that protection only reports problems.
     fn is_expected(&self, protection: Protection) -> bool {
-        let is_on = |(_, standing): (_, &Standing)| standing.force == Force::On;
+        let is_on = |(_, standing): (_, &ProtectionStatus)| standing.force == ProtectionState::On;
         let is_default = !protection.is_optional() && !self.is_opted_out();
         is_default || (!protection.is_report() && self.states_of(protection).any(is_on))
     }
@@ -139,9 +142,9 @@ impl ProtectionTable {
     /// whose state is unknown come last.
     pub fn missing_protections(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|id, standing| match standing.force {
-            Force::On => false,
-            Force::Off if !self.is_java(id) => true,
-            Force::Unknown if !standing.protection.is_optional() => true,
+            ProtectionState::On => false,
+            ProtectionState::Off if !self.is_java(id) => true,
+            ProtectionState::Unknown if !standing.protection.is_optional() => true,
             _ => self.is_expected(standing.protection),
         })
     }
@@ -150,7 +153,7 @@ impl ProtectionTable {
     /// A limitation causes no finding.
     pub fn limited_protections(&self) -> Vec<ProtectionGap<'_>> {
         self.group_by_reason(|_, standing| {
-            standing.force == Force::On && !standing.reason.is_empty()
+            standing.force == ProtectionState::On && !standing.reason.is_empty()
         })
     }
 
@@ -158,7 +161,7 @@ impl ProtectionTable {
     /// is printed only once.
     fn group_by_reason(
         &self,
-        is_wanted: impl Fn(NodeId, &Standing) -> bool,
+        is_wanted: impl Fn(NodeId, &ProtectionStatus) -> bool,
     ) -> Vec<ProtectionGap<'_>> {
         let mut groups = Vec::<ProtectionGap<'_>>::new();
         for protection in Protection::ALL {
@@ -186,7 +189,7 @@ impl ProtectionTable {
             }
         }
 
-        groups.sort_by_key(|group| group.shared_state.force == Force::Unknown);
+        groups.sort_by_key(|group| group.shared_state.force == ProtectionState::Unknown);
         groups
     }
 
@@ -196,17 +199,17 @@ impl ProtectionTable {
 
     /// The state of the whole quorum: `Off` if any voter lacks an expected protection, and `Unused`
     /// if the operator has turned the protections off.
-    pub fn overall_state(&self) -> Force {
+    pub fn overall_state(&self) -> ProtectionState {
         match self
             .missing_protections()
             .first()
             .map(|gap| gap.shared_state.force)
         {
-            _ if self.states_by_voter.is_empty() => Force::Unknown,
-            Some(Force::Unknown) => Force::Unknown,
-            Some(_) => Force::Off,
-            None if self.is_opted_out() => Force::Unused,
-            None => Force::On,
+            _ if self.states_by_voter.is_empty() => ProtectionState::Unknown,
+            Some(ProtectionState::Unknown) => ProtectionState::Unknown,
+            Some(_) => ProtectionState::Off,
+            None if self.is_opted_out() => ProtectionState::Unused,
+            None => ProtectionState::On,
         }
     }
 
@@ -234,11 +237,15 @@ impl ProtectionTable {
 impl QuorumView {
     /// The state of `protection` as this voter has reported it. `None` if the voter has not
     /// reported it.
-    pub fn protection_state_at(&self, voter: NodeId, protection: Protection) -> Option<Force> {
+    pub fn protection_state_at(
+        &self,
+        voter: NodeId,
+        protection: Protection,
+    ) -> Option<ProtectionState> {
         Some(self.standing_at(voter, protection)?.force)
     }
 
-    fn standing_at(&self, voter: NodeId, protection: Protection) -> Option<&Standing> {
+    fn standing_at(&self, voter: NodeId, protection: Protection) -> Option<&ProtectionStatus> {
         let mut standings = self.protections.get(&voter)?.iter();
         standings.find(|standing| standing.protection == protection)
     }
@@ -246,7 +253,7 @@ impl QuorumView {
     pub(super) fn leader_has_protection(&self, protection: Protection) -> bool {
         self.leader
             .and_then(|id| self.protection_state_at(id, protection))
-            == Some(Force::On)
+            == Some(ProtectionState::On)
     }
 }
 
@@ -263,7 +270,7 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
 
     let table = ProtectionTable::from_quorum(quorum);
     let mut gaps = table.missing_protections();
-    gaps.retain(|gap| gap.shared_state.force != Force::Unknown);
+    gaps.retain(|gap| gap.shared_state.force != ProtectionState::Unknown);
     let more_suffix = if gaps.len() > 1 { ", and more" } else { "" };
     let text = format!("Not protected: {}{more_suffix}.", gaps.first()?.headline());
     let advice = "`kraftd protections` shows the reasons and the fixes.";

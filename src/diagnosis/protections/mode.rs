@@ -11,7 +11,7 @@ use crate::facts::subject::Subject;
 /// the configs that still make it behave differently. Returns `None` if the protections are
 /// enabled, as they are by default.
 pub(crate) fn describe_opt_out(subject: &Subject<'_>) -> Option<String> {
-    let policy = subject.safeguard_policy();
+    let policy = subject.protection_policy();
     if policy.protections_enabled() {
         return None;
     }

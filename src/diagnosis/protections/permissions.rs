@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use kraftd_core::controller::safeguards::queried_partition;
+use kraftd_core::controller::protections::queried_partition;
 use kraftd_core::controller::security::authorize::{
     ALLOW, AuthorizerRules, Operation, Reason, Resource, WILDCARD, decide,
 };
@@ -19,7 +19,7 @@ use kraftd_core::types::shell::word;
 use kraftd_core::types::{Offset, Principal};
 
 use crate::access::describe_acl;
-use crate::facts::meter::PROBE_GROUP_PREFIX;
+use crate::facts::poller::PROBE_GROUP_PREFIX;
 
 /// Each access test at a broker reads up to this many topics that the broker leads.
 const SAMPLED_TOPICS_MAX: usize = 8;

@@ -13,7 +13,7 @@ use kraftd_core::image::{Acls, Broker, FoundPartition, Image, TopicRef, TopicSet
 use kraftd_core::types::Offset;
 use kraftd_core::types::protection::{Sample, Terms, Trial};
 
-use super::rights::{
+use super::permissions::{
     AclScope, PATTERNS_PER_TRIAL_MAX, TopicAclHasher, build_test_sample, hash_credentials,
 };
 

@@ -1,6 +1,6 @@
 //! Chooses the bootstrap address and the client config file for a command that kraftd prints.
 
-use kraftd_core::controller::safeguards::SafeguardPolicy;
+use kraftd_core::controller::protections::ProtectionPolicy;
 use kraftd_core::image::Image;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::SecurityProtocol;
@@ -68,7 +68,9 @@ impl Connection {
         // equals, prefer a listener that is not inter-broker, and then a PLAINTEXT listener.
         let user_protocol = config.map_or(PLAINTEXT, |config| config.protocol.id());
         let brokers = image.into_iter().flat_map(|image| image.brokers().values());
-        let sick_brokers = image.map(SafeguardPolicy::sick_brokers).unwrap_or_default();
+        let sick_brokers = image
+            .map(ProtectionPolicy::sick_brokers)
+            .unwrap_or_default();
         let endpoints = brokers
             .filter(|broker| broker.is_active() && !sick_brokers.contains(broker.id.0))
             .flat_map(|broker| &broker.endpoints);

@@ -3,7 +3,7 @@
 use kraftd_core::controller::partitions::election::Election;
 use kraftd_core::controller::partitions::partition_change::PartitionChangeBuilder;
 use kraftd_core::controller::partitions::rules::ElectionRules;
-use kraftd_core::controller::safeguards::HeldBrokers;
+use kraftd_core::controller::protections::HeldBrokers;
 use kraftd_core::image::{FoundPartition, Image, Partition};
 use kraftd_core::records::Record;
 use kraftd_core::types::{Note, NoteKind};

@@ -113,7 +113,7 @@ fn controller_action_text(subject: &Subject<'_>, partition: FoundPartition<'_>) 
         && allows_unclean(subject, partition)
     {
         let compares_logs =
-            !subject.quorum().is_led_by_java() && subject.safeguard_policy().compare_ms() != 0;
+            !subject.quorum().is_led_by_java() && subject.protection_policy().compare_ms() != 0;
         let comparison_remark = if compares_logs {
             "; a kraftd controller prefers a more complete replica if the brokers respond"
         } else {

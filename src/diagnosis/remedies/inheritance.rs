@@ -12,7 +12,7 @@ use kraftd_core::keys::{self, Key, TOPIC};
 use kraftd_core::types::NodeId;
 
 use super::retention::{may_erase, parse_limit, topic_key, unlimited_value};
-use crate::facts::meter::defaults::{self, TopicDefaults};
+use crate::facts::poller::defaults::{self, TopicDefaults};
 
 /// The defaults for topics that brokers have reported.
 #[derive(Debug, Default)]

@@ -38,8 +38,8 @@
 //!
 //! The callers have further reasons for **unknown**:
 //!
-//! * `Doubt::against_stop` in `src/inspection/source/observation.rs` gives the reason for rule 4. For
-//!   example, the source is a log directory, lacks records, or has no report from the leader.
+//! * `Doubt::against_stop` in `src/inspection/source/observation.rs` gives the reason for rule 4.
+//!   For example, the source is a log directory, lacks records, or has no report from the leader.
 //! * `src/cli/can_stop.rs` answers "unknown" without a forecast if it has no current metadata. It
 //!   also probes the brokers' listeners before a yes, and applies the rules again: an active broker
 //!   that refuses connections may be dead, and a fenced broker that answers runs.

@@ -7,7 +7,7 @@ use kraftd_common::reason::Reason;
 use kraftd_core::controller::partitions::stop::StopOutcome;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, form, list, number};
-use kraftd_core::types::{Diagnosis, Illness, NodeId, NoteKind, majority};
+use kraftd_core::types::{NodeId, NoteKind, SickBroker, SickReason, majority};
 
 use super::question::{Evidence, Question, Reply};
 use crate::checks::outages::imminent_failures;
@@ -136,7 +136,7 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
     // A follower cannot catch up while its leader is unreachable. Then the leader needs the repair.
     let mut diagnoses = evidence.quorum().diagnoses().into_values();
     let unreachable_leader = diagnoses.find(|diagnosis| {
-        diagnosis.illness == Illness::Unreachable && diagnosis.peers.contains(&NodeId(id))
+        diagnosis.illness == SickReason::Unreachable && diagnosis.peers.contains(&NodeId(id))
     });
     let culprit_id = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker.0);
     if evidence
@@ -504,11 +504,11 @@ pub(super) fn approval_lines(
 }
 
 /// Says that a broker that is to stop is sick, and how to stop it.
-fn sick_broker_line(diagnosis: &Diagnosis) -> String {
+fn sick_broker_line(diagnosis: &SickBroker) -> String {
     let id = diagnosis.broker;
     let illness = diagnosis.illness.name();
     let signal_advice = match diagnosis.illness {
-        Illness::Hung => " Use SIGKILL: SIGTERM may never finish.",
+        SickReason::Hung => " Use SIGKILL: SIGTERM may never finish.",
         _ => "",
     };
 

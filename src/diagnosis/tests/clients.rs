@@ -8,8 +8,8 @@ use kraftd_common::reason::{CallStep, FailedCall, Reason};
 use kraftd_core::types::{ErrorCode, SecurityProtocol};
 
 use super::*;
-use crate::facts::meter::Meter;
-use crate::facts::meter::job::{MeterOptions, Outcome, QueriedOffsets, Task, TransactionOffsets};
+use crate::facts::poller::BrokerPoller;
+use crate::facts::poller::job::{Outcome, PollerOptions, QueriedOffsets, Task, TransactionOffsets};
 use crate::facts::settings::{OFFSETS_PARTITIONS, TRANSACTION_MAX_TIMEOUT};
 
 /// The answers of the broker in a given second.
@@ -115,11 +115,11 @@ impl Model {
         cluster.topic("__consumer_offsets", &[&[1][..]; 3]);
         cluster.topic("t", &[&[1, 2]]);
         cluster.set(configs::BROKER, "", MIN_ISR, "2");
-        let plan = MeterOptions {
+        let plan = PollerOptions {
             has_tls: true,
-            ..MeterOptions::default()
+            ..PollerOptions::default()
         };
-        let mut meter = Meter::new(plan, BTreeSet::new());
+        let mut poller = BrokerPoller::new(plan, BTreeSet::new());
         (0..240).find_map(|second| {
             let now = Instant(second * 1_000);
             if second == 0 || second == self.outage_ends {
@@ -132,11 +132,11 @@ impl Model {
                     },
                 );
             }
-            for job in meter.start_due_jobs(cluster.present(now)) {
+            for job in poller.start_due_jobs(cluster.present(now)) {
                 let outcome = self.answer(&job.task, second);
-                meter.handle_outcome(job, outcome, cluster.present(now));
+                poller.handle_outcome(job, outcome, cluster.present(now));
             }
-            cluster.facts.brokers = meter.facts(cluster.present(now));
+            cluster.facts.brokers = poller.facts(cluster.present(now));
             let verdict = cluster.verdict(Scope::Cluster);
             let first = verdict.problems().find(|found| !is_warning(found))?.check;
             (second >= self.outage_ends).then_some((second, first))

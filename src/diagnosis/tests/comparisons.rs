@@ -1,6 +1,6 @@
 //! How comparisons have ended, and for whom they wait.
 
-use kraftd_core::records::comparison::Standing::{self, *};
+use kraftd_core::records::comparison::ComparisonOutcome::{self, *};
 use kraftd_core::records::comparison::{Compared, Comparison};
 use kraftd_core::types::holes::Veto;
 use kraftd_core::types::{BrokerNote, NodeId, Note, NoteKind, PartitionId};
@@ -15,12 +15,17 @@ fn cluster() -> Cluster {
 }
 
 impl Cluster {
-    fn compare(&mut self, partition: i32, standings: [Standing; 3]) {
+    fn compare(&mut self, partition: i32, standings: [ComparisonOutcome; 3]) {
         self.compare_with_veto(partition, standings, None);
     }
 
     /// `veto` is that of the third replica.
-    fn compare_with_veto(&mut self, partition: i32, standings: [Standing; 3], veto: Option<Veto>) {
+    fn compare_with_veto(
+        &mut self,
+        partition: i32,
+        standings: [ComparisonOutcome; 3],
+        veto: Option<Veto>,
+    ) {
         let replicas = (1..).zip(standings).map(|(broker, standing)| Compared {
             broker,
             end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),

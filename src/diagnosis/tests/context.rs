@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason, Right};
+use kraftd_common::reason::{CallStep, FailedCall, Permission, PortSymptom, Reason};
 use kraftd_core::node::{Connection, Replica, Status};
-use kraftd_core::types::{Diagnosis, Epoch, Illness};
+use kraftd_core::types::{Epoch, SickBroker, SickReason};
 
 use super::*;
 use crate::facts::broker::Replication;
@@ -191,9 +191,9 @@ fn start_of_a_broker_has_a_time_limit() {
 #[test]
 fn leader_that_a_reassignment_copies_from_is_not_called_unreachable() {
     let mut cluster = Cluster::settled();
-    let diagnosis = Diagnosis {
+    let diagnosis = SickBroker {
         broker: NodeId(1),
-        illness: Illness::Unreachable,
+        illness: SickReason::Unreachable,
         peers: vec![NodeId(2), NodeId(3)],
     };
     cluster.facts.quorum.broker_notes.push(diagnosis.note());
@@ -241,9 +241,9 @@ fn leader_that_a_reassignment_copies_from_is_not_called_unreachable() {
 #[test]
 fn stall_of_a_throttled_follower_in_the_isr_gets_no_lower_throttle() {
     let mut cluster = Cluster::settled();
-    let diagnosis = Diagnosis {
+    let diagnosis = SickBroker {
         broker: NodeId(3),
-        illness: Illness::Lagging,
+        illness: SickReason::Lagging,
         peers: vec![NodeId(2)],
     };
     cluster.facts.quorum.broker_notes.push(diagnosis.note());
@@ -264,9 +264,9 @@ fn stall_of_a_throttled_follower_in_the_isr_gets_no_lower_throttle() {
 #[test]
 fn throttle_of_a_broker_overrides_the_cluster_default() {
     let mut cluster = Cluster::settled();
-    let diagnosis = Diagnosis {
+    let diagnosis = SickBroker {
         broker: NodeId(3),
-        illness: Illness::Lagging,
+        illness: SickReason::Lagging,
         peers: vec![NodeId(2)],
     };
     cluster.facts.quorum.broker_notes.push(diagnosis.note());
@@ -288,7 +288,7 @@ fn one_line_names_what_is_missing_and_what_would_add_it() {
     let mut cluster = Cluster::settled();
     cluster.facts.quorum.leader = Some(NodeId(11));
     for id in 1..=3 {
-        let denial = Reason::Denied(Right::DescribeCluster);
+        let denial = Reason::Denied(Permission::DescribeCluster);
         cluster.facts.brokers.entry(id).or_default().disks = Fact::Missing(denial);
     }
     assert_eq!(

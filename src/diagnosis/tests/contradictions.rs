@@ -1,7 +1,7 @@
 //! Facts that contradict "Healthy" or "yes", and so change the answer.
 
 use kraftd_common::layers::{Layer, Place};
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::image::Acl;
 
 use super::*;
@@ -68,7 +68,10 @@ fn wait_goes_on_until_a_restarted_broker_has_reported_its_min_isr() {
 
     for (reason, expected) in [
         (Reason::Unanswered, "unknown []"),
-        (Reason::Denied(Right::DescribeConfigs), "unknown final []"),
+        (
+            Reason::Denied(Permission::DescribeConfigs),
+            "unknown final []",
+        ),
     ] {
         let facts = BrokerFacts::with_settings(Fact::Missing(reason));
         cluster.facts.brokers.insert(1, facts);

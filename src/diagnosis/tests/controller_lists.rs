@@ -2,7 +2,7 @@
 //! real broker.
 
 use kraftd_common::layers::{Layer, Place};
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::types::HostPort;
 
 use super::*;
@@ -237,7 +237,8 @@ fn yes_names_a_broker_whose_list_is_denied_or_too_long() {
     let mut cluster = cluster(&"refused:1,".repeat(500));
     assert_eq!(answer(&cluster, &[11]), "yes unchecked");
 
-    let denied = BrokerFacts::with_settings(Fact::Missing(Reason::Denied(Right::DescribeConfigs)));
+    let denied =
+        BrokerFacts::with_settings(Fact::Missing(Reason::Denied(Permission::DescribeConfigs)));
     cluster.facts.brokers.insert(1, denied);
     assert_eq!(answer(&cluster, &[11]), "yes unchecked");
 }

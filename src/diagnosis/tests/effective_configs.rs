@@ -1,5 +1,5 @@
 //! The effective configs of a broker, beside those of the log. The broker answers what real brokers
-//! have answered in the scenes of `compat/agreement/diverged.rs`.
+//! have answered in the scenarios of `compat/broker_metadata/diverged.rs`.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use kraftd_common::layers::{Description, Layer, Layers, Place, Question};
 use kraftd_common::reason::Reason;
 
 use super::*;
-use crate::facts::meter::Meter;
-use crate::facts::meter::job::{MeterOptions, Outcome, TICK_MS, Task};
+use crate::facts::poller::BrokerPoller;
+use crate::facts::poller::job::{Outcome, PollerOptions, TICK_MS, Task};
 use crate::facts::report;
 
 const DIVERGED: &str = "setting-diverged";
@@ -29,7 +29,7 @@ const RECORDED_BROKER: &str = "11";
 
 struct Watch {
     cluster: Cluster,
-    meter: Meter,
+    poller: BrokerPoller,
     now: Instant,
     /// What broker 1 answers, and what any other broker does.
     answers: String,
@@ -79,7 +79,7 @@ impl Watch {
         cluster.topic(topic, &[&[1]]);
         Self {
             cluster,
-            meter: Meter::new(MeterOptions::default(), BTreeSet::new()),
+            poller: BrokerPoller::new(PollerOptions::default(), BTreeSet::new()),
             now: Instant(0),
             answers: answers.to_owned(),
             other_answers: String::new(),
@@ -132,17 +132,17 @@ impl Watch {
         self.cluster.facts.source.offset = Some(self.cluster.end.prev());
         for _ in 0..seconds * 1_000 / TICK_MS {
             self.now = self.now.plus_ms(TICK_MS);
-            for job in self.meter.start_due_jobs(self.cluster.present(self.now)) {
+            for job in self.poller.start_due_jobs(self.cluster.present(self.now)) {
                 let outcome = match &job.task {
                     Task::DescribeConfigs(question) => {
                         Outcome::Configs(Ok(self.describe(job.broker, question)))
                     }
                     _ => Outcome::Disks(Err(Reason::Unanswered)),
                 };
-                self.meter
+                self.poller
                     .handle_outcome(job, outcome, self.cluster.present(self.now));
             }
-            let facts = self.meter.facts(self.cluster.present(self.now));
+            let facts = self.poller.facts(self.cluster.present(self.now));
             self.cluster.facts.brokers = report::decode(&report::encode(&facts, 90));
             has_appeared |= self.has_finding();
         }

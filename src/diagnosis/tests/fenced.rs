@@ -1,6 +1,6 @@
 //! A fenced broker that still runs. `compat/commands/rejected_brokers.rs` has real brokers.
 
-use kraftd_common::reason::{PortSymptom, Reason, Right};
+use kraftd_common::reason::{Permission, PortSymptom, Reason};
 
 use super::stop::{cluster, question};
 use super::*;
@@ -53,7 +53,7 @@ fn fenced_broker_can_stop_only_if_it_serves_nobody() {
     let denying = || {
         responding(Fact::Partial(
             Service::new(),
-            Reason::Denied(Right::DescribeTopics),
+            Reason::Denied(Permission::DescribeTopics),
         ))
     };
     let dead = || with_port(PortSymptom::Refuses);

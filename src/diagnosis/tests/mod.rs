@@ -9,29 +9,29 @@ mod context;
 mod contradictions;
 mod controller_lists;
 mod credentials;
+mod effective_configs;
 mod elect;
 mod entries;
 mod fenced;
 mod held_brokers;
-mod in_force;
 mod large_outage;
 mod limits;
 mod logins;
 mod losses;
-mod meter;
 mod missing;
 mod other_quorum;
+mod permissions;
 mod plan;
+mod poller;
 mod protections;
 mod recommend;
 mod recurrence;
-mod rights;
 mod second_process;
 mod sick;
 mod stop;
 mod stop_cache;
 mod strays;
-mod trouble;
+mod unhealthy_partitions;
 mod voter_lists;
 mod zone;
 
@@ -43,7 +43,7 @@ use kraftd_core::records::*;
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::{Instant, NodeId, Offset, Timestamp, Uuid};
 
-use super::facts::meter::MeterInput;
+use super::facts::poller::PollerInput;
 use super::facts::quorum::MetadataReplica;
 use super::*;
 
@@ -208,8 +208,8 @@ impl Cluster {
         });
     }
 
-    fn present(&self, now: Instant) -> MeterInput<'_> {
-        MeterInput {
+    fn present(&self, now: Instant) -> PollerInput<'_> {
+        PollerInput {
             image: &self.image,
             metadata_offset: self.facts.source.offset,
             warn_percent: 90,

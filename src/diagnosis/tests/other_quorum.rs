@@ -7,8 +7,8 @@ use super::controller_lists::{register_controllers, set_properties};
 use super::*;
 use crate::checks::other_quorum::{AWAIT_EVIDENCE_ADVICE, LEAVE_BROKER_ADVICE};
 use crate::facts::broker::MetadataProgress;
-use crate::facts::meter::Meter;
-use crate::facts::meter::job::{MeterOptions, Outcome, Task};
+use crate::facts::poller::BrokerPoller;
+use crate::facts::poller::job::{Outcome, PollerOptions, Task};
 use crate::facts::settings::QUORUM_VOTERS_KEY;
 
 const OLD_LIST: &str = "12@live:9093";
@@ -95,15 +95,15 @@ fn broker_that_is_active_only_in_the_backup_gets_no_new_list() {
 }
 
 #[test]
-fn meter_compares_the_last_two_offsets_of_a_fenced_broker() {
+fn poller_compares_the_last_two_offsets_of_a_fenced_broker() {
     let cluster = fence(restored(11, &[]), None);
-    let mut meter = Meter::new(MeterOptions::default(), Default::default());
+    let mut poller = BrokerPoller::new(PollerOptions::default(), Default::default());
 
     let mut offsets = [5, 9, 9].into_iter();
     let mut results = Vec::new();
     for second in 0..60 {
         let present = cluster.present(Instant(second * 1_000));
-        for job in meter.start_due_jobs(present) {
+        for job in poller.start_due_jobs(present) {
             if job.broker == 1
                 && matches!(job.task, Task::DescribeConfigs(_))
                 && let Some(offset) = offsets.next()
@@ -112,12 +112,12 @@ fn meter_compares_the_last_two_offsets_of_a_fenced_broker() {
                     offset,
                     ..Description::default()
                 };
-                meter.handle_outcome(job, Outcome::Configs(Ok(description)), present);
-                let progress = meter.facts(present)[&1].metadata_progress;
+                poller.handle_outcome(job, Outcome::Configs(Ok(description)), present);
+                let progress = poller.facts(present)[&1].metadata_progress;
                 results.push(progress.map(|progress| progress.is_advancing));
             } else {
                 let outcome = job.task.failed(kraftd_common::reason::Reason::Unanswered);
-                meter.handle_outcome(job, outcome, present);
+                poller.handle_outcome(job, outcome, present);
             }
         }
     }

@@ -3,20 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::controller::safeguards::SafeguardPolicy;
+use kraftd_core::controller::protections::ProtectionPolicy;
 use kraftd_core::controller::security::authorize::AuthorizerRules;
 use kraftd_core::image::Acl;
 use kraftd_core::keys::BROKER_CLIENT_CONFIG;
 use kraftd_core::records::{RemoveAccessControlEntryRecord, RemoveTopicRecord, TopicRecord};
 use kraftd_core::types::log_end::QueryFailure;
-use kraftd_core::types::protection::{CheckResources, Force, Obstacle, Protection, Trial};
+use kraftd_core::types::protection::{
+    CheckResources, Obstacle, Protection, ProtectionState, Trial,
+};
 use kraftd_core::types::{BrokerNote, NoteKind, SplitMix};
 
 use super::*;
 use crate::protections::ProtectionTable;
-use crate::protections::doubts::AccessDoubts;
 use crate::protections::judge::ProtectionEvidence;
-use crate::protections::rights::full_trial_sample;
+use crate::protections::permissions::full_trial_sample;
+use crate::protections::unverified_permissions::AccessDoubts;
 
 /// Each entry is `USER+NAME` to allow everything, or `USER-NAME` to deny it. A name with a dot at
 /// its end is a prefix.
@@ -53,7 +55,7 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
         ..Trial::default()
     };
     let means = ProtectionEvidence {
-        policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
+        policy: ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: Some(&AuthorizerRules {
             allow_everyone_if_no_acl_found: keys[2] == "on",
@@ -196,7 +198,7 @@ fn table_after(cluster: &Cluster, trial: Trial) -> ProtectionTable {
         ..trial
     };
     let means = ProtectionEvidence {
-        policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
+        policy: ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
         trials: &BTreeMap::from([(1, trial.clone()), (2, trial)]),
@@ -233,7 +235,7 @@ fn missing_permissions_of_checks_get_advice_that_locks_no_client_out() {
         };
 
         let table = table_after(&with_topics(acls, "t.a"), trial);
-        assert_eq!(table.overall_state(), Force::Off, "{acls}");
+        assert_eq!(table.overall_state(), ProtectionState::Off, "{acls}");
 
         let remedy = &table.missing_protections()[0].shared_state.remedy;
         let mut lines = remedy.lines();
@@ -285,9 +287,9 @@ fn pass(cluster: &Cluster, trial: &mut Trial) {
     trial.has_read = Some(true);
 }
 
-fn best_copy(cluster: &Cluster, trial: &Trial) -> Force {
+fn best_copy(cluster: &Cluster, trial: &Trial) -> ProtectionState {
     let means = ProtectionEvidence {
-        policy: SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum),
+        policy: ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
         trials: &BTreeMap::from([(1, trial.clone()), (2, Trial::default())]),
@@ -309,16 +311,16 @@ fn with_topics(acls: &str, topics: &str) -> Cluster {
 #[test]
 fn trial_is_no_evidence_for_acls_that_it_has_not_met() {
     for (before, after, new_topic, expected) in [
-        ("", "k-a", "", Force::Unknown),
-        ("", "*-t.", "", Force::Unknown),
-        ("", "x+a", "", Force::Unknown),
-        ("k+*", "", "", Force::Unknown),
-        ("k+*", "k+* k-t.", "", Force::Unknown),
-        ("", "x+kafka-cluster", "", Force::Unknown),
-        ("x+u.", "x+u.", "u.a", Force::Unknown),
-        ("x+t.", "x+t.", "t.b", Force::On),
-        ("", "x+u.", "b", Force::On),
-        ("k+*", "k+* x+a", "b", Force::On),
+        ("", "k-a", "", ProtectionState::Unknown),
+        ("", "*-t.", "", ProtectionState::Unknown),
+        ("", "x+a", "", ProtectionState::Unknown),
+        ("k+*", "", "", ProtectionState::Unknown),
+        ("k+*", "k+* k-t.", "", ProtectionState::Unknown),
+        ("", "x+kafka-cluster", "", ProtectionState::Unknown),
+        ("x+u.", "x+u.", "u.a", ProtectionState::Unknown),
+        ("x+t.", "x+t.", "t.b", ProtectionState::On),
+        ("", "x+u.", "b", ProtectionState::On),
+        ("k+*", "k+* x+a", "b", ProtectionState::On),
     ] {
         let mut trial = Trial::default();
         pass(&with_topics(before, "a t.a"), &mut trial);
@@ -327,7 +329,7 @@ fn trial_is_no_evidence_for_acls_that_it_has_not_met() {
         pass(&cluster, &mut trial);
         assert_eq!(
             best_copy(&cluster, &trial),
-            Force::On,
+            ProtectionState::On,
             "{before} to {after}"
         );
     }
@@ -337,14 +339,14 @@ fn trial_is_no_evidence_for_acls_that_it_has_not_met() {
 fn topic_that_a_trial_omits_is_unknown_until_a_later_one() {
     let all = |start| String::from_iter((0..1_020).map(|number| format!("{start}t{number} ")));
     let (mut cluster, mut trial) = (with_topics(&all("x+"), &all("")), Trial::default());
-    for expected in [Force::Unknown, Force::On] {
+    for expected in [ProtectionState::Unknown, ProtectionState::On] {
         pass(&cluster, &mut trial);
         assert_eq!(best_copy(&cluster, &trial), expected);
     }
     cluster.topic("offline", &[&[1, 2]]);
     cluster.take_offline("offline", &[1], 1);
     pass(&cluster, &mut trial);
-    assert_eq!(best_copy(&cluster, &trial), Force::Unknown);
+    assert_eq!(best_copy(&cluster, &trial), ProtectionState::Unknown);
 }
 
 #[test]

@@ -4,20 +4,20 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::SafeguardPolicy;
+use kraftd_core::controller::protections::ProtectionPolicy;
 use kraftd_core::keys::{
     BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, MIN_ISR, PROTECTIONS, SICK_ACTION,
     TRUSTED_DISKS,
 };
 use kraftd_core::types::BrokerNote;
 use kraftd_core::types::log_end::QueryFailure;
-use kraftd_core::types::protection::{Force, Obstacle, Standing, Trial};
+use kraftd_core::types::protection::{Obstacle, ProtectionState, ProtectionStatus, Trial};
 
 use super::*;
 use crate::protections::ProtectionTable;
-use crate::protections::doubts::AccessDoubts;
 use crate::protections::exemption::CrashDetectionExemption;
 use crate::protections::judge::ProtectionEvidence;
+use crate::protections::unverified_permissions::AccessDoubts;
 
 fn passed() -> Trial {
     Trial {
@@ -29,10 +29,10 @@ fn passed() -> Trial {
 }
 
 /// Broker 1 has passed its trial.
-fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
+fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<ProtectionStatus> {
     let others = [(1, passed()), (3, passed())];
     let trials = BTreeMap::from_iter(others.into_iter().chain(Some(2).zip(second)));
-    let policy = SafeguardPolicy::resolve(&cluster.image, &cluster.facts.quorum);
+    let policy = ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum);
     ProtectionEvidence {
         policy,
         user: None,
@@ -46,7 +46,7 @@ fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<Standing> {
     .standings()
 }
 
-fn states(all: &[Standing]) -> String {
+fn states(all: &[ProtectionStatus]) -> String {
     Vec::from_iter(all[..6].iter().map(|standing| standing.force.name())).join(" ")
 }
 
@@ -133,23 +133,23 @@ fn standby_without_a_protection_counts_but_a_silent_one_is_no_alarm() {
             text.unwrap_or_default(),
         )
     };
-    assert_eq!(line(&cluster), (Force::Unknown, String::new()));
+    assert_eq!(line(&cluster), (ProtectionState::Unknown, String::new()));
     cluster
         .facts
         .quorum
         .protections
         .insert(NodeId(12), blind.into());
     let text = "Not protected: best-copy, sick-report are off at voter 12.";
-    assert_eq!(line(&cluster), (Force::Off, text.to_owned()));
+    assert_eq!(line(&cluster), (ProtectionState::Off, text.to_owned()));
     cluster
         .facts
         .quorum
         .protections
         .insert(NodeId(12), whole.into());
-    assert_eq!(line(&cluster), (Force::On, String::new()));
+    assert_eq!(line(&cluster), (ProtectionState::On, String::new()));
     cluster.facts.quorum.protections.clear();
     cluster.facts.quorum.java_voters = vec![NodeId(11), NodeId(12)];
-    assert_eq!(line(&cluster), (Force::Off, String::new()));
+    assert_eq!(line(&cluster), (ProtectionState::Off, String::new()));
 }
 
 fn without_access() -> Trial {
@@ -223,11 +223,11 @@ fn java_mode_is_no_finding_unless_the_voters_differ() {
     let seeing = standings(&opted_out(&[]), Some(passed()));
     let protecting = standings(&Cluster::new("--"), Some(passed()));
     for (second, is_java, expected) in [
-        (Some(&blind), false, Force::Unused),
-        (Some(&seeing), false, Force::Unused),
-        (None, true, Force::Unused),
-        (None, false, Force::Unknown),
-        (Some(&protecting), false, Force::Off),
+        (Some(&blind), false, ProtectionState::Unused),
+        (Some(&seeing), false, ProtectionState::Unused),
+        (None, true, ProtectionState::Unused),
+        (None, false, ProtectionState::Unknown),
+        (Some(&protecting), false, ProtectionState::Off),
     ] {
         let mut cluster = opted_out(&[]);
         let quorum = &mut cluster.facts.quorum;
@@ -243,7 +243,7 @@ fn java_mode_is_no_finding_unless_the_voters_differ() {
         );
         assert_eq!(
             cluster.checks().contains(&"protection-off"),
-            expected == Force::Off
+            expected == ProtectionState::Off
         );
     }
 }
@@ -269,7 +269,7 @@ fn exempt_brokers_are_named_without_a_gap() {
     let table = |cluster: &Cluster| {
         ProtectionTable::for_one_voter(NodeId(11), standings(cluster, Some(passed())))
     };
-    assert_eq!(table(&cluster).overall_state(), Force::On);
+    assert_eq!(table(&cluster).overall_state(), ProtectionState::On);
     let reason = table(&cluster).limited_protections()[0]
         .shared_state
         .reason

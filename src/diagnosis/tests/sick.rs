@@ -1,10 +1,10 @@
 //! Sick brokers in `status` and `can-stop`, and the watch beside Java's controllers.
 
-use kraftd_core::controller::safeguards::{ExternalBrokerMonitor, OffsetQueryResult};
+use kraftd_core::controller::protections::{ExternalBrokerMonitor, OffsetQueryResult};
 use kraftd_core::keys::{AUDIT_RECORDS, SICK_ACTION, SICK_BROKERS};
-use kraftd_core::types::Illness::{self, Hung, Lagging, Outdated, Unknown, Unreachable};
+use kraftd_core::types::SickReason::{self, Hung, Lagging, Outdated, Unknown, Unreachable};
 use kraftd_core::types::log_end::{LogAnswer, LogEnd, QueriedPartition, QueryFailure, Wanted};
-use kraftd_core::types::{Diagnosis, Instant};
+use kraftd_core::types::{Instant, SickBroker};
 
 use super::stop::{cluster, question};
 use super::*;
@@ -20,9 +20,9 @@ fn three() -> Cluster {
 }
 
 impl Cluster {
-    fn with(mut self, id: i32, illness: Illness, peers: &[i32]) -> Self {
+    fn with(mut self, id: i32, illness: SickReason, peers: &[i32]) -> Self {
         let (broker, peers) = (NodeId(id), peers.iter().copied().map(NodeId).collect());
-        let it = Diagnosis {
+        let it = SickBroker {
             broker,
             illness,
             peers,
@@ -213,7 +213,7 @@ fn preferred_election_is_not_offered_if_a_sick_broker_would_lead() {
 /// Watches logs that stand still, as under blocked producers, while there is a suspicion. `behind`
 /// names replicas such as `b1`. Each broker works (`w`), has outdated metadata (`o`), is silent
 /// (`s`), or cannot be reached from here (`f`).
-fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, Illness)>) {
+fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, SickReason)>) {
     let (image, mut watch, mut found) =
         (&cluster.image, ExternalBrokerMonitor::new(100), Vec::new());
     let (state, mut rounds) = (|id: NodeId| brokers.as_bytes()[id.0 as usize - 1], 0);

@@ -15,7 +15,7 @@ use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::{ErrorCode, NodeId, Uuid};
 use kraftd_diagnosis::facts::broker::{self, BrokerFacts};
-use kraftd_diagnosis::facts::meter::add_slow_responses;
+use kraftd_diagnosis::facts::poller::add_slow_responses;
 use kraftd_diagnosis::facts::settings;
 use kraftd_diagnosis::plan::DiskSpace;
 use kraftd_network::client::PeerSettings;
@@ -23,7 +23,7 @@ use kraftd_network::client::brokers::{PARALLEL_QUERIES_MAX, Pool, Target};
 use kraftd_network::client::peer::{Connection, PeerError, explain_broker};
 use tokio::task::JoinSet;
 
-use super::rights;
+use super::permissions;
 
 /// The backoff before a second connection attempt. A broker opens its port a moment after it has
 /// become active.
@@ -332,7 +332,7 @@ impl Brokers {
             let unlisted = Vec::from_iter(unlisted.map(str::to_owned));
 
             // The list also lacks a topic that was just created or deleted.
-            let allowed = rights::allowed(&mut connection, &unlisted).await;
+            let allowed = permissions::allowed(&mut connection, &unlisted).await;
             let mut hidden = BTreeSet::from_iter(unlisted);
             for name in allowed.map(|(names, _)| names).unwrap_or_default() {
                 hidden.remove(&name);

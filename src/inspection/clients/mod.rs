@@ -2,6 +2,6 @@
 
 pub(crate) mod brokers;
 pub(crate) mod client_view;
+mod permissions;
 pub(crate) mod quorum;
 pub(crate) mod replica_logs;
-mod rights;

@@ -1,8 +1,8 @@
 //! The differences between two images: topics created, configuration values changed, leaders moved.
 //!
-//! Each difference has the path of its node in the tree ([`crate::inspection::tree`]) and a text. In
-//! JSON it also has the values before and after; for an entry in both images only the fields that
-//! differ. A created or deleted topic is one difference, including its partitions.
+//! Each difference has the path of its node in the tree ([`crate::inspection::tree`]) and a text.
+//! In JSON it also has the values before and after; for an entry in both images only the fields
+//! that differ. A created or deleted topic is one difference, including its partitions.
 
 use std::convert::identity;
 use std::io::{self, Write};

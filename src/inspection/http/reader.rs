@@ -8,7 +8,7 @@ use anyhow::ensure;
 use kraftd_common::drill::is_drill_id;
 use kraftd_core::controller;
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
-use kraftd_core::image::{Image, gap};
+use kraftd_core::image::{Image, epoch_bump};
 use kraftd_core::node::{PublishedState, Status};
 use kraftd_core::types::{Offset, Timestamp};
 use kraftd_diagnosis::acceptance::Acceptance;
@@ -112,7 +112,7 @@ fn catch_panic<T>(step: impl FnOnce() -> T) -> Option<T> {
 /// Whether the image is stable enough to count its partitions. The counts keep their image in
 /// memory, and catching up or an unfinished epoch bump may still change every partition.
 fn is_settled(published: &PublishedState) -> bool {
-    published.is_current && !gap::is_unfinished(&published.image)
+    published.is_current && !epoch_bump::is_unfinished(&published.image)
 }
 
 impl Reader {

@@ -14,9 +14,9 @@ use kraftd_core::image::Image;
 use kraftd_core::keys::PROTECTIONS;
 use kraftd_core::node::{PublishedState, Status};
 use kraftd_core::types::credentials::CredentialReport;
-use kraftd_core::types::protection::{Force, Protection, Standing};
+use kraftd_core::types::protection::{Protection, ProtectionState, ProtectionStatus};
 use kraftd_core::types::report::NodeReport;
-use kraftd_core::types::{BrokerNote, Diagnosis, NodeId, Offset, ReplicaKey, Timestamp};
+use kraftd_core::types::{BrokerNote, NodeId, Offset, ReplicaKey, SickBroker, Timestamp};
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::broker::why_no_broker_serves;
@@ -50,7 +50,7 @@ struct Measured {
 /// The result of an observer's own search for sick brokers.
 #[derive(Debug)]
 pub struct Sampled {
-    pub diagnoses: Vec<Diagnosis>,
+    pub diagnoses: Vec<SickBroker>,
     /// The followers that are in the ISR, but whose replication has stalled.
     pub stalled: BTreeSet<i32>,
 }
@@ -82,7 +82,7 @@ pub struct Live {
 /// [`PROTECTIONS`] at the time of the check.
 #[derive(Debug)]
 struct CheckedProtections {
-    standings: Arc<[Standing]>,
+    standings: Arc<[ProtectionStatus]>,
     mode: Option<String>,
 }
 
@@ -181,7 +181,7 @@ impl Live {
         self.broker_pool.store(Arc::new(Arc::downgrade(pool)));
     }
 
-    /// The meter's connections to the brokers; `None` while this node does not query them.
+    /// The poller's connections to the brokers; `None` while this node does not query them.
     pub fn broker_pool(&self) -> Option<Arc<Pool>> {
         self.broker_pool.load().upgrade()
     }
@@ -348,7 +348,7 @@ impl Live {
         facts
     }
 
-    pub fn set_protections(&self, standings: Vec<Standing>, image: &Image) {
+    pub fn set_protections(&self, standings: Vec<ProtectionStatus>, image: &Image) {
         self.protections.store(Some(Arc::new(CheckedProtections {
             standings: standings.into(),
             mode: own::stored_default(image, PROTECTIONS).map(str::to_owned),
@@ -357,17 +357,19 @@ impl Live {
 
     /// The last result of the protections' checks, or `None` before the first one. If the mode has
     /// changed since then, that result is outdated, so each protection is reported as unknown.
-    fn protections(&self) -> Option<Arc<[Standing]>> {
+    fn protections(&self) -> Option<Arc<[ProtectionStatus]>> {
         let last = self.protections.load_full()?;
         if last.mode.as_deref() == own::stored_default(&self.published().image, PROTECTIONS) {
             return Some(Arc::clone(&last.standings));
         }
 
-        Some(Arc::new(Protection::ALL.map(|protection| Standing {
-            protection,
-            force: Force::Unknown,
-            reason: format!("{PROTECTIONS} has just changed"),
-            remedy: "Try again in a few seconds.".to_owned(),
+        Some(Arc::new(Protection::ALL.map(|protection| {
+            ProtectionStatus {
+                protection,
+                force: ProtectionState::Unknown,
+                reason: format!("{PROTECTIONS} has just changed"),
+                remedy: "Try again in a few seconds.".to_owned(),
+            }
         })))
     }
 
@@ -375,7 +377,7 @@ impl Live {
         let sampled = self.sampled.load();
         let found = sampled.value().into_iter();
         let diagnoses = found.flat_map(|found| &found.diagnoses);
-        diagnoses.map(Diagnosis::note).collect()
+        diagnoses.map(SickBroker::note).collect()
     }
 
     pub fn set_status(&self, mut status: Status) {

@@ -20,12 +20,12 @@ const BYTES_MAX: usize = 2 << 20;
 /// quotas the one harmful config.
 #[derive(Debug, Default)]
 pub struct Recent {
-    kept: Mutex<Kept>,
+    kept: Mutex<RecentEvents>,
     last: watch::Sender<Offset>,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct RecentEvents {
     /// The events by kind. Each has a sequence number, which restores the order of events that have
     /// the same offset but different kinds.
     events: BTreeMap<&'static str, Ring<(u64, Arc<Event>)>>,
@@ -96,7 +96,7 @@ fn size(event: &Event) -> usize {
     }
 }
 
-impl Kept {
+impl RecentEvents {
     fn add_event(&mut self, event: Event) {
         let Event { offset, time, .. } = event;
         if offset == Offset::ZERO {
@@ -182,7 +182,7 @@ impl Recent {
     pub fn replace(&self, other: &Self) {
         let taken = std::mem::take(&mut *other.lock());
         let mut kept = self.lock();
-        *kept = Kept {
+        *kept = RecentEvents {
             is_closed: kept.is_closed,
             ..taken
         };
@@ -272,7 +272,7 @@ impl Recent {
         self.last.receiver_count() > 0
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
+    fn lock(&self) -> MutexGuard<'_, RecentEvents> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -40,7 +40,7 @@ pub trait Core: Send + Sync + 'static {
         Duration::MAX
     }
 
-    /// Sends [`kraftd_core::controller::safeguards::CrashSignal::Disconnected`] to the core. The
+    /// Sends [`kraftd_core::controller::protections::CrashSignal::Disconnected`] to the core. The
     /// signal arrives after the requests of the closed connections.
     fn disconnected(&self, _broker: NodeId) {}
 }

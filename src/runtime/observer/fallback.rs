@@ -26,8 +26,8 @@ use crate::inspection::clients::client_view::{ClientView, Depth};
 use crate::inspection::http::{Shown, Sources, Substitute};
 use crate::inspection::source::live::Live;
 use crate::runtime::clock::{Clock, milliseconds};
-use crate::runtime::meter::Duty;
 use crate::runtime::monitor::Monitor;
+use crate::runtime::poller::PollerSetup;
 use crate::runtime::{parts, systemd, thread};
 
 const PERIOD: Duration = Duration::from_secs(1);
@@ -256,7 +256,7 @@ impl Fallback {
         tracing::info!("The status page and the metrics show only what the brokers report");
 
         if self.measures {
-            Duty {
+            PollerSetup {
                 settings: self.login.clone(),
                 listener: None,
                 has_http: true,

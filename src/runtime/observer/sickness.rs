@@ -1,4 +1,4 @@
-//! Starts the meter of an observer, with the credentials and at the listener that the user has
+//! Starts the poller of an observer, with the credentials and at the listener that the user has
 //! chosen.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use kraftd_common::Failure;
 use kraftd_config::HostPort;
 use kraftd_config::keys::{BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, SICK_ACTION};
-use kraftd_core::controller::safeguards::SickBrokerAction;
+use kraftd_core::controller::protections::SickBrokerAction;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::NodeId;
 use kraftd_network::client::PeerSettings;
@@ -18,12 +18,12 @@ use crate::inspection::source::live::Live;
 use crate::runtime::client::Client;
 use crate::runtime::client_reload;
 use crate::runtime::logins::broker_client;
-use crate::runtime::meter::Duty;
+use crate::runtime::poller::PollerSetup;
 
 const PAUSE: Duration = Duration::from_secs(1);
 const TOKEN_BACKOFF: Duration = Duration::from_secs(60);
 
-/// The client and the brokers of `--bootstrap-server`. The meter uses them unless configs name
+/// The client and the brokers of `--bootstrap-server`. The poller uses them unless configs name
 /// others.
 #[derive(Debug)]
 pub struct Entrance {
@@ -49,7 +49,7 @@ pub(super) fn measures(own: &Client) -> bool {
     own.secured.http.is_some() && SickBrokerAction::of(action) != SickBrokerAction::Off
 }
 
-/// Starts the meter, if the observer measures. Its task ends with the process.
+/// Starts the poller, if the observer measures. Its task ends with the process.
 pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
     if !measures(own) {
         return;
@@ -110,7 +110,7 @@ impl Entrance {
     }
 }
 
-/// Starts the meter as soon as the client has its OAUTHBEARER token, if it needs one.
+/// Starts the poller as soon as the client has its OAUTHBEARER token, if it needs one.
 async fn run(
     client: Option<Client>,
     listener: Option<String>,
@@ -124,7 +124,7 @@ async fn run(
         sleep(TOKEN_BACKOFF).await;
     }
 
-    let duty = Duty {
+    let duty = PollerSetup {
         settings: client.map_or_else(PeerSettings::for_brokers, |client| {
             client_reload::keep_current(client, || ())
         }),

@@ -1,4 +1,4 @@
-//! Runs one job of a meter.
+//! Runs one job of a poller.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
 use kraftd_core::types::{ErrorCode, NodeId};
-use kraftd_diagnosis::facts::meter::job::{
+use kraftd_diagnosis::facts::poller::job::{
     FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, OwnTopic, PartitionProbe, QueriedOffsets,
     Task, TransactionOffsets,
 };
@@ -44,7 +44,7 @@ impl Runner {
         }
     }
 
-    /// Runs `job`. It has an outcome even after a panic, because the meter repeats no query whose
+    /// Runs `job`. It has an outcome even after a panic, because the poller repeats no query whose
     /// job is still running.
     pub(super) async fn run(self, job: Job) -> (Job, Outcome) {
         let outcome = catch_panic(self.query(&job)).await;

@@ -1,4 +1,4 @@
-//! Connects a [`Meter`] with the brokers and the clock, for a node or a command.
+//! Connects a [`BrokerPoller`] with the brokers and the clock, for a node or a command.
 
 mod jobs;
 mod sickness;
@@ -11,15 +11,15 @@ use std::time::Duration;
 
 use kraftd_config::keys::BROKER_CLIENT_LISTENER;
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::{
-    SafeguardPolicy, SickBrokerAction, StaticConfigSource as _,
+use kraftd_core::controller::protections::{
+    ProtectionPolicy, SickBrokerAction, StaticConfigSource as _,
 };
 use kraftd_core::image::Image;
 use kraftd_core::types::{self, Offset};
 use kraftd_diagnosis::facts::broker::Brokers;
-use kraftd_diagnosis::facts::meter::job::{Job, MeterOptions, Outcome, TICK_MS};
-use kraftd_diagnosis::facts::meter::{Meter, MeterInput};
 use kraftd_diagnosis::facts::node::quorum_view;
+use kraftd_diagnosis::facts::poller::job::{Job, Outcome, PollerOptions, TICK_MS};
+use kraftd_diagnosis::facts::poller::{BrokerPoller, PollerInput};
 use kraftd_diagnosis::facts::{report, settings};
 use kraftd_network::client::PeerSettings;
 use kraftd_network::client::brokers::Pool;
@@ -35,33 +35,33 @@ const TICK: Duration = Duration::from_millis(TICK_MS);
 /// The number of ticks after which a node publishes its readings.
 const TICKS_PER_REPORT: usize = 4;
 
-/// A meter with its connections to the brokers and its running jobs.
+/// A poller with its connections to the brokers and its running jobs.
 pub struct Measurement {
-    pub meter: Meter,
+    pub poller: BrokerPoller,
     pool: Arc<Pool>,
     start: Instant,
     jobs: JoinSet<(Job, Outcome)>,
 }
 
 impl Measurement {
-    pub fn new(meter: Meter, pool: Arc<Pool>) -> Self {
+    pub fn new(poller: BrokerPoller, pool: Arc<Pool>) -> Self {
         Self {
-            meter,
+            poller,
             pool,
             start: Instant::now(),
             jobs: JoinSet::new(),
         }
     }
 
-    /// Builds the meter's input from the metadata and the current time. `offset` is that of the
+    /// Builds the poller's input from the metadata and the current time. `offset` is that of the
     /// image in the metadata log.
     pub fn present<'a>(
         &self,
         image: &'a Image,
         offset: Option<Offset>,
         warn_percent: i64,
-    ) -> MeterInput<'a> {
-        MeterInput {
+    ) -> PollerInput<'a> {
+        PollerInput {
             image,
             metadata_offset: offset,
             warn_percent,
@@ -76,7 +76,7 @@ impl Measurement {
     /// Forgets which queries were denied, because the ACLs or the users have changed.
     fn forget_denials(&mut self) {
         self.pool.forget_refusals();
-        self.meter.forget_denials(self.now());
+        self.poller.forget_denials(self.now());
     }
 
     /// Starts the jobs that are due, and takes results for one tick. A late result counts in a
@@ -95,7 +95,7 @@ impl Measurement {
         while let Ok(Some(Ok((job, outcome)))) = timeout_at(end, self.jobs.join_next()).await {
             let (image, offset) = metadata();
             let present = self.present(&image, offset, warn_percent);
-            self.meter.handle_outcome(job, outcome, present);
+            self.poller.handle_outcome(job, outcome, present);
         }
         tokio::time::sleep_until(end).await;
     }
@@ -103,7 +103,7 @@ impl Measurement {
     fn start_jobs(&mut self, metadata: impl Fn() -> (Image, Option<Offset>), warn_percent: i64) {
         let (image, offset) = metadata();
         let present = self.present(&image, offset, warn_percent);
-        for job in self.meter.start_due_jobs(present) {
+        for job in self.poller.start_due_jobs(present) {
             let runner = Runner::new(&self.pool, &image, &job);
             self.jobs.spawn(Box::pin(runner.run(job)));
         }
@@ -111,7 +111,7 @@ impl Measurement {
 }
 
 /// How a node connects to the brokers to measure them, and who reads the results.
-pub(super) struct Duty {
+pub(super) struct PollerSetup {
     pub(super) settings: PeerSettings,
     pub(super) listener: Option<String>,
     /// Whether `listener` is the listener of `--bootstrap-server`.
@@ -123,7 +123,7 @@ pub(super) struct Duty {
     pub(super) controller: Option<Settings>,
 }
 
-impl Duty {
+impl PollerSetup {
     /// The duty of a controller. Without `credentials`, it connects to the brokers with PLAINTEXT.
     pub(super) fn of_controller(
         own: &Settings,
@@ -140,7 +140,7 @@ impl Duty {
         }
     }
 
-    /// Starts the meter on its own thread, because a search of all partitions must not delay the
+    /// Starts the poller on its own thread, because a search of all partitions must not delay the
     /// sockets.
     pub(super) fn spawn(self, live: &Arc<Live>) {
         if let Some(own) = &self.controller {
@@ -151,7 +151,7 @@ impl Duty {
 
         let live = Arc::downgrade(live);
         let spawned = thread::new_runtime()
-            .and_then(|runtime| thread::spawn("meter", move || runtime.block_on(self.run(live))));
+            .and_then(|runtime| thread::spawn("poller", move || runtime.block_on(self.run(live))));
         if let Err(error) = spawned {
             tracing::warn!("Cannot detect full disks and slow brokers: {error}");
         }
@@ -199,14 +199,14 @@ impl Duty {
             };
 
             let running = running.get_or_insert_with(|| {
-                let plan = MeterOptions {
+                let plan = PollerOptions {
                     uses_client_listener: self.is_at_entrance,
                     has_tls: self.settings.protocol().has_tls(),
-                    ..MeterOptions::default()
+                    ..PollerOptions::default()
                 };
                 let pool = self.pool(&live);
                 live.set_broker_pool(&pool);
-                Measurement::new(Meter::new(plan, BTreeSet::new()), pool)
+                Measurement::new(BrokerPoller::new(plan, BTreeSet::new()), pool)
             });
 
             let metadata = || {
@@ -220,7 +220,7 @@ impl Duty {
 
             let (image, offset) = metadata();
             let present = running.present(&image, offset, warn_percent);
-            let brokers = running.meter.facts(present);
+            let brokers = running.poller.facts(present);
             let report = report::encode(&brokers, warn_percent);
             live.set_measured(brokers, report);
         }
@@ -231,7 +231,7 @@ impl Duty {
         let published = live.published();
         let status = live.status();
         let quorum = quorum_view(&status);
-        let policy = SafeguardPolicy::resolve(&published.image, &quorum);
+        let policy = ProtectionPolicy::resolve(&published.image, &quorum);
 
         let may_query = status.is_observer || policy.sends_queries();
         let is_wanted = (self.has_http || status.is_active)

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::BrokerMonitor;
+use kraftd_core::controller::protections::BrokerMonitor;
 use kraftd_diagnosis::Fact;
 use kraftd_network::client::brokers::{Pool, Rounds};
 use tokio::time::{Instant, sleep};

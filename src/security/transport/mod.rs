@@ -15,6 +15,6 @@ mod tls;
 pub use self::clock::wall_clock;
 pub use self::connect_error::TlsFailure;
 pub use self::stream::Stream;
+pub use self::tls::revalidation::ClientCertificate;
 pub use self::tls::server_name;
-pub use self::tls::standing::ClientCertificate;
 pub use self::tls::{AcceptError, Expiry, SelfTest, Tls, TlsConfigError, Urgency, fuzz};

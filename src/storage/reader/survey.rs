@@ -10,7 +10,7 @@ use super::seek::{self, BatchLocation};
 use super::source::Source;
 use super::walk::{Damage, Item, LogWalk};
 use crate::fault::Result;
-use crate::recovery::takeover::is_snapshot_ahead;
+use crate::recovery::snapshot_ahead::is_snapshot_ahead;
 
 /// A range of consecutive valid batches, without damage or a gap.
 #[derive(Clone, Debug)]

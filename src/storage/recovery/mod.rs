@@ -13,7 +13,7 @@
 //!   `kraftd-commit`, the end of a snapshot, and the log end that a clean stop or a start recorded.
 //! - The voter set in a damaged log does not decide whether there are other voters (`peers`).
 //! - A lost vote is no reason to refuse the directory: Raft recovers from that loss (`vote`).
-//! - A snapshot ahead of the log replaces it only if a leader can have sent it (`takeover`).
+//! - A snapshot ahead of the log replaces it only if a leader can have sent it (`snapshot_ahead`).
 //!
 //! Known limits:
 //!
@@ -36,8 +36,8 @@ mod peers;
 pub mod presence;
 pub mod recorded_loss;
 mod repair;
+pub(super) mod snapshot_ahead;
 pub(crate) mod snapshots;
-pub(super) mod takeover;
 #[cfg(test)]
 mod tests;
 mod vote;
@@ -52,8 +52,8 @@ use tracing::warn;
 
 use self::finding::{Finding, Severity, content_or_finding};
 use self::log::{ScannedLog, TAIL_CHECK};
+use self::snapshot_ahead::is_snapshot_ahead;
 use self::snapshots::{SnapshotSelection, check_bootstrap};
-use self::takeover::is_snapshot_ahead;
 use self::vote::StoredVote;
 use super::fault::{FaultKind, IoContext as _, Result, StorageFault};
 use super::formats::commit_file::{self, COMMIT_FILE, CommitMark};
@@ -464,7 +464,7 @@ impl RecoveryPlan {
             return;
         }
 
-        let evidence = takeover::RestartEvidence {
+        let evidence = snapshot_ahead::RestartEvidence {
             log_end: log.end,
             last_epoch: log.last_epoch(),
             last_data_batch: log.last_data_batch,

@@ -4,7 +4,7 @@ use kraftd_core::types::{Offset, OffsetAndEpoch};
 
 use super::finding::{Finding, RESTORE_ADVICE, Severity};
 use super::log::{AdjacentTimestamps, ScannedLog};
-use super::takeover::is_snapshot_ahead;
+use super::snapshot_ahead::is_snapshot_ahead;
 use crate::fault::{FaultKind, Result};
 use crate::reader::{MetadataFile, Source};
 use crate::snapshot::bootstrap::BOOTSTRAP_FILE;

@@ -1,4 +1,4 @@
-//! The log of each scene. Its ids and times are fixed.
+//! The log of each scenario. Its ids and times are fixed.
 
 use bytes::Bytes;
 use kraftd_core::records::batch::BatchBuilder;
@@ -24,7 +24,7 @@ const TOPICS: [(&str, &[&[i32]]); 5] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scene {
+pub(super) enum Scenario {
     Healthy,
     BrokerDown,
     FailedDisk,
@@ -33,7 +33,7 @@ pub(super) enum Scene {
     NoLeader,
 }
 
-impl Scene {
+impl Scenario {
     pub(super) fn running_brokers(self) -> &'static [i32] {
         match self {
             Self::Healthy | Self::FailedDisk => &[11, 12, 13, 14],

@@ -1,4 +1,5 @@
-//! Replaces what differs between two runs of a scene: times, ages, ports, random ids and counters.
+//! Replaces what differs between two runs of a scenario: times, ages, ports, random ids and
+//! counters.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,5 @@
-//! The whole output of commands, routes and metrics in five scenes, compared with the text files in
-//! this folder. `make golden` writes those again.
+//! The whole output of commands, routes and metrics in five scenarios, compared with the text files
+//! in this folder. `make golden` writes those again.
 
 mod figures;
 mod log;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerId};
 
-use self::log::Scene;
+use self::log::Scenario;
 use super::client::Client;
 use crate::harness::controller::{AUTHORIZER, Kraftd};
 use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
@@ -24,7 +24,7 @@ use crate::harness::program::output;
 use crate::harness::requests::{call, fetch};
 use crate::tidy::root;
 
-/// For every scene. `DIR` is a directory with its log, and `LIVE` names the running controller.
+/// For every scenario. `DIR` is a directory with its log, and `LIVE` names the running controller.
 const QUESTIONS: &str = "\
 status DIR
 status LIVE
@@ -55,7 +55,7 @@ state DIR topics/byName/pair
 /?view=topic&name=pair
 /?view=partitions&state=offline";
 
-/// For the healthy scene only: their answers hardly depend on the scene.
+/// For the healthy scenario only: their answers hardly depend on the scenario.
 const FURTHER_QUESTIONS: &str = "\
 history DIR
 history DIR --json
@@ -113,7 +113,7 @@ struct Stage {
     incarnation: Option<String>,
 }
 
-fn node_with(scene: Scene, ports: &[u16], more: &str) -> Node {
+fn node_with(scenario: Scenario, ports: &[u16], more: &str) -> Node {
     let node = Node::on(ports[0]);
     node.configure_as(1, &[&static_voters(1, ports), more].join("\n"));
     let meta = "version=1\nnode.id=1\ndirectory.id=AAAAAFzg4AAAAAAAAAAAAQ";
@@ -123,7 +123,7 @@ fn node_with(scene: Scene, ports: &[u16], more: &str) -> Node {
     )
     .unwrap();
     fs::create_dir(node.log().parent().unwrap()).unwrap();
-    fs::write(node.log(), scene.log()).unwrap();
+    fs::write(node.log(), scenario.log()).unwrap();
     let voters = Vec::from_iter((1..=ports.len()).map(|id| serde_json::json!({"voterId": id})));
     let state = serde_json::json!({
         "clusterId": "", "leaderId": 1, "leaderEpoch": 1, "votedId": -1, "appliedOffset": 0,
@@ -134,8 +134,8 @@ fn node_with(scene: Scene, ports: &[u16], more: &str) -> Node {
 }
 
 impl Stage {
-    fn new(scene: Scene) -> Self {
-        let voters = if scene == Scene::NoLeader { 3 } else { 1 };
+    fn new(scenario: Scenario) -> Self {
+        let voters = if scenario == Scenario::NoLeader { 3 } else { 1 };
         let ports = Vec::from_iter((0..voters).map(|_| free_port()));
         let (client, http) = Client::new("");
         let lines = [
@@ -147,15 +147,15 @@ impl Stage {
             "kraftd.broker.crash.detection=false",
             "kraftd.election.compare.ms=0",
         ];
-        let node = node_with(scene, &ports, &lines.join("\n"));
+        let node = node_with(scenario, &ports, &lines.join("\n"));
         let client = client.with_token_in(node.root());
         let mut stage = Self {
             kraftd: Kraftd::start_until(node, "kraftd started"),
             client,
-            files: node_with(scene, &ports, ""),
+            files: node_with(scenario, &ports, ""),
             incarnation: None,
         };
-        if scene != Scene::NoLeader {
+        if scenario != Scenario::NoLeader {
             stage.client.await_text("/readyz", super::READY);
             let path = "/api/v1/image/cluster/controllers/1";
             let own = stage.client.await_text(path, "incarnationId").json();
@@ -251,15 +251,15 @@ impl Drop for End<'_> {
     }
 }
 
-fn check(scene: Scene, name: &str) {
+fn check(scenario: Scenario, name: &str) {
     let path = root().join(format!("protocol-tests/program/http/golden/{name}.txt"));
     let further = FURTHER_QUESTIONS.lines();
-    let further = further.filter(|_| scene == Scene::Healthy);
+    let further = further.filter(|_| scenario == Scenario::Healthy);
     let questions = Vec::from_iter(QUESTIONS.lines().chain(further));
-    let (stage, has_ended) = (&Stage::new(scene), &AtomicBool::new(false));
+    let (stage, has_ended) = (&Stage::new(scenario), &AtomicBool::new(false));
     thread::scope(|scope| {
         let _end = End(has_ended);
-        for id in scene.running_brokers() {
+        for id in scenario.running_brokers() {
             scope.spawn(|| stage.run_broker(*id, has_ended));
         }
         if std::env::var_os("GOLDEN").is_some() {
@@ -272,25 +272,25 @@ fn check(scene: Scene, name: &str) {
 
 #[test]
 fn healthy() {
-    check(Scene::Healthy, "healthy");
+    check(Scenario::Healthy, "healthy");
 }
 
 #[test]
 fn broker_down() {
-    check(Scene::BrokerDown, "broker-down");
+    check(Scenario::BrokerDown, "broker-down");
 }
 
 #[test]
 fn failed_disk() {
-    check(Scene::FailedDisk, "failed-disk");
+    check(Scenario::FailedDisk, "failed-disk");
 }
 
 #[test]
 fn reassignment() {
-    check(Scene::Reassignment, "reassignment");
+    check(Scenario::Reassignment, "reassignment");
 }
 
 #[test]
 fn no_leader() {
-    check(Scene::NoLeader, "no-leader");
+    check(Scenario::NoLeader, "no-leader");
 }

@@ -1,10 +1,10 @@
-//! The law of the diagnosis: less evidence never gives a better answer.
+//! The invariant of the diagnosis: less evidence never gives a better answer.
 //!
 //! A seed decides the troubles of a cluster. Each command that does not say yes with all sources
 //! is asked again while one of the named sources fails, in each way. It must not say yes then.
 //!
-//! The law runs the program, because the commands themselves decide what stands in for a source.
-//! `SEEDS=n` runs more clusters, and `KRAFTD=binary` asks the commands of another release.
+//! The invariant runs the program, because the commands themselves decide what stands in for a
+//! source. `SEEDS=n` runs more clusters, and `KRAFTD=binary` asks the commands of another release.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -61,7 +61,7 @@ enum Trouble {
     SecondProcess,
 }
 
-/// Each trouble, with a question to which it must give a no. Without that, the law would hold
+/// Each trouble, with a question to which it must give a no. Without that, the invariant would hold
 /// because nothing is at stake.
 const TROUBLES: [(Trouble, &str); 7] = [
     (Trouble::BrokenLink, STOP_LEADER),

@@ -15,7 +15,7 @@ use self::site::{HEALTHY, Setup, Site, VIEWS, View};
 use crate::harness::ports::free_port;
 use crate::harness::process::{WAIT_MAX, poll};
 
-struct Scene {
+struct Scenario {
     setup: Setup,
     /// The checks that find a problem.
     problems: &'static [&'static str],
@@ -30,7 +30,7 @@ struct Scene {
     is_incomplete: bool,
 }
 
-const CALM: Scene = Scene {
+const CALM: Scenario = Scenario {
     setup: HEALTHY,
     problems: &[],
     troubled_brokers: &[],
@@ -64,7 +64,7 @@ fn covers(status: &Value, other: &Value) -> bool {
     })
 }
 
-/// In all scenes, each node runs, no disk has failed, and no replica advances.
+/// In all scenarios, each node runs, no disk has failed, and no replica advances.
 fn has_false_premise(status: &Value) -> bool {
     status["findings"]
         .as_array()
@@ -79,8 +79,8 @@ fn has_false_premise(status: &Value) -> bool {
         })
 }
 
-impl Scene {
-    /// The first answer of this view that does not fit the scene.
+impl Scenario {
+    /// The first answer of this view that does not fit the scenario.
     fn wrong_answer(&self, site: &Site, view: View) -> Option<String> {
         let status = site.document(view, "status", "");
         let lacks_log = matches!(view, View::ClientCommand | View::ClientObserver);
@@ -160,7 +160,7 @@ fn healthy_cluster() {
 
 #[test]
 fn broken_link_between_the_followers() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             last_voter: |ports, follower| ports[follower] = free_port(),
             ..HEALTHY
@@ -170,12 +170,12 @@ fn broken_link_between_the_followers() {
         can_leader_stop: false,
         ..CALM
     };
-    scene.play();
+    scenario.play();
 }
 
 #[test]
 fn stale_voter_set() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             last_voter: |ports, _| ports.push(free_port()),
             ..HEALTHY
@@ -185,12 +185,12 @@ fn stale_voter_set() {
         can_leader_stop: false,
         ..CALM
     };
-    scene.play();
+    scenario.play();
 }
 
 #[test]
 fn broker_without_an_authorizer() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             brokers: |[.., last]| last.file[0] = "authorizer.class.name=",
             ..HEALTHY
@@ -200,12 +200,12 @@ fn broker_without_an_authorizer() {
 
         ..CALM
     };
-    scene.play();
+    scenario.play();
 }
 
 #[test]
 fn thirty_two_full_disks() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             brokers: |all| {
                 for broker in all {
@@ -219,12 +219,12 @@ fn thirty_two_full_disks() {
 
         ..CALM
     };
-    scene.play();
+    scenario.play();
 }
 
 #[test]
 fn observer_without_access_to_the_brokers() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             brokers: |[.., last]| last.used_percent = 99,
             observer: &["--override=kraftd.broker.client.listener=OTHER"],
@@ -235,7 +235,7 @@ fn observer_without_access_to_the_brokers() {
 
         ..CALM
     };
-    scene.play();
+    scenario.play();
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn delay_on_all_links_to_the_brokers_is_no_problem() {
 
 #[test]
 fn wrong_advertised_port() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             brokers: |[.., last]| last.advertised_port = free_port(),
             ..HEALTHY
@@ -289,13 +289,13 @@ fn wrong_advertised_port() {
         is_incomplete: true,
         ..CALM
     };
-    let status = scene.play().document(View::ClientCommand, "status", "");
+    let status = scenario.play().document(View::ClientCommand, "status", "");
     assert_eq!(status["findings"][0]["check"], "listener-unreachable");
 }
 
 #[test]
 fn heartbeats_that_are_rarer_than_the_session() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             brokers: |[.., last]| {
                 last.file.push("broker.heartbeat.interval.ms=700000");
@@ -307,7 +307,7 @@ fn heartbeats_that_are_rarer_than_the_session() {
         troubled_brokers: &[14],
         ..CALM
     };
-    scene.play();
+    scenario.play();
 }
 
 #[test]
@@ -346,7 +346,7 @@ fn fenced_broker_that_still_leads_cannot_stop() {
 
 #[test]
 fn brokers_at_a_newer_level() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             brokers: |all| all.iter_mut().for_each(|broker| broker.level = Some(99)),
             ..HEALTHY
@@ -354,12 +354,12 @@ fn brokers_at_a_newer_level() {
         is_incomplete: true,
         ..CALM
     };
-    scene.play();
+    scenario.play();
 }
 
 #[test]
 fn login_that_the_brokers_deny() {
-    let scene = Scene {
+    let scenario = Scenario {
         setup: Setup {
             brokers: |all| all.iter_mut().for_each(|broker| broker.denies = true),
             ..HEALTHY
@@ -368,7 +368,7 @@ fn login_that_the_brokers_deny() {
         is_incomplete: true,
         ..CALM
     };
-    let site = scene.play();
+    let site = scenario.play();
     // A denial is an answer, in the leader's report too.
     let unchecked = |view| {
         let status = site.document(view, "status", "");

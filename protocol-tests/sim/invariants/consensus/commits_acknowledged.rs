@@ -18,7 +18,7 @@ use kraftd_core::raft::{
 };
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, ReplicaKey, Ticket, Token};
 
-use super::{Law, Node, Sent, is_other_cluster, names};
+use super::{Invariant, Node, Sent, is_other_cluster, names};
 
 #[derive(Default)]
 pub(super) struct Commits {
@@ -68,7 +68,7 @@ impl Commits {
             false => None,
         };
         for end in voters.keys.iter().filter_map(|key| end_of(*key)) {
-            law!(
+            invariant!(
                 end <= node.facts.commit.offset
                     || node.disk.view.epoch_at(end) != Some(node.facts.saved.epoch)
                     || !voters.is_majority(|key| end_of(key) >= Some(end)),
@@ -84,7 +84,7 @@ impl Commits {
         // A leader knows nothing of the voters before its first record of the epoch.
         let is_true =
             |key, end| names(key, node.key) || end <= node.disk.start || self.has(node, key, end);
-        law!(
+        invariant!(
             node.leads()
                 && it.high_watermark == node.own_commit().map_or(-1, |it| it.0)
                 && keys.len() == node.facts.voters.keys.len()
@@ -102,7 +102,7 @@ impl Commits {
     }
 }
 
-impl Law for Commits {
+impl Invariant for Commits {
     fn event(&mut self, _: &mut Node<'_>, event: &Event) {
         match event {
             Event::Disk(Completion::Appended(token)) => {
@@ -169,7 +169,7 @@ impl Law for Commits {
             Command::Append { token, end, .. } => drop(self.appends.insert(*token, *end)),
             Command::SaveCommit { commit } if node.leads() => {
                 let voters = &node.facts.voters;
-                law!(
+                invariant!(
                     commit.epoch == node.facts.saved.epoch
                         && voters.is_majority(|key| self.has(node, key, commit.offset)),
                     "node {own} commits {commit} in {} with {:?} of {voters:?}",
@@ -180,7 +180,7 @@ impl Law for Commits {
                     node.count("commit of a leader that is no voter");
                 }
             }
-            Command::SaveCommit { commit } => law!(
+            Command::SaveCommit { commit } => invariant!(
                 commit.offset <= self.reported,
                 "node {own} commits {commit}, but its leaders reported {}",
                 self.reported
@@ -195,7 +195,7 @@ impl Law for Commits {
         }
         let end = node.disk.view.end();
         if let Some((reported, before)) = self.response.take() {
-            law!(
+            invariant!(
                 end <= before || node.raft.high_watermark() >= Some(reported.min(end)),
                 "node {} does not adopt the commit offset {reported}",
                 node.key.id

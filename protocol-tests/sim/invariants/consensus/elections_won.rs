@@ -19,7 +19,7 @@ use kraftd_core::records::control::{ControlRecord, LeaderChangeVoter};
 use kraftd_core::types::{Epoch, NodeId};
 
 use super::voter_sets::NewBatch;
-use super::{Law, Node, Sent, is_victory, names};
+use super::{Invariant, Node, Sent, is_victory, names};
 
 #[derive(Default)]
 pub(super) struct Elections {
@@ -44,7 +44,7 @@ fn may_stand(node: &Node<'_>) -> bool {
     voters.contains(node.key) || (was_voter && voters.end > Some(node.facts.commit.offset))
 }
 
-impl Law for Elections {
+impl Invariant for Elections {
     fn sends(&mut self, node: &mut Node<'_>, (to, request): &Sent) {
         let (saved, own) = (&node.facts.saved, node.key);
         // A follower asks about a silent leader with a pre-vote, and its takeover goes on.
@@ -55,7 +55,7 @@ impl Law for Elections {
         }
         match request {
             Request::Vote(poll) if poll.is_takeover_poll() => {
-                law!(
+                invariant!(
                     node.raft.prefers_leading()
                         && may_stand(node)
                         && saved.loss.is_none()
@@ -72,7 +72,7 @@ impl Law for Elections {
                     node.facts.voters.keys.contains(&key) && *to == PeerName::Node(key.id)
                 });
                 let log = node.disk.view.position();
-                law!(
+                invariant!(
                     is_voter
                         && may_stand(node)
                         && (vote.candidate, vote.epoch) == (own, saved.epoch)
@@ -84,11 +84,11 @@ impl Law for Elections {
                     self.pre_votes.remove(&(vote.epoch, *id));
                 }
             }
-            Request::BeginQuorumEpoch(it) => law!(
+            Request::BeginQuorumEpoch(it) => invariant!(
                 node.leads() && (it.leader_id, it.epoch) == (own.id, saved.epoch),
                 "{own:?} with {saved:?} sends {it:?}"
             ),
-            Request::EndQuorumEpoch(it) => law!(
+            Request::EndQuorumEpoch(it) => invariant!(
                 saved.leader == Some(own.id) && (it.leader_id, it.epoch) == (own.id, saved.epoch),
                 "{own:?} with {saved:?} sends {it:?}"
             ),
@@ -120,7 +120,7 @@ impl Law for Elections {
         let (old, own, voters) = (&node.facts.saved, node.key.id, &node.facts.voters);
         if is_victory(own, old, state) {
             let has_stood = old.epoch == state.epoch && old.voted.is_some_and(|it| it.id == own);
-            law!(
+            invariant!(
                 has_stood && has_majority(node, &self.votes, state.epoch),
                 "node {own} wins {} after {old:?} with {:?} of {voters:?}",
                 state.epoch,
@@ -147,7 +147,7 @@ impl Law for Elections {
             let is_supported = takes_over
                 || has_majority(node, &self.pre_votes, before)
                 || self.unsupported_in == Some(before);
-            law!(
+            invariant!(
                 (state.epoch == before.next() || has_timed_out) && is_supported && may_stand(node),
                 "node {own} stands in {} after {old:?} with {:?} of {voters:?}",
                 state.epoch,
@@ -165,12 +165,12 @@ impl Law for Elections {
         let (own, epoch) = (node.key.id, batch.end.epoch);
         let is_first = node.disk.view.last().epoch < epoch;
         let Some(ControlRecord::LeaderChange(change)) = batch.control.first() else {
-            return law!(!is_first, "epoch {epoch} begins without a leader change");
+            return invariant!(!is_first, "epoch {epoch} begins without a leader change");
         };
         let ids = |it: &[LeaderChangeVoter]| BTreeSet::from_iter(it.iter().map(|it| it.voter_id));
         let (granting, voters) = (ids(&change.granting_voters), &node.facts.voters);
         let has_voted = |id: &i32| *id == own.0 || self.votes.contains(&(epoch, NodeId(*id)));
-        law!(
+        invariant!(
             is_first
                 && change.leader_id == own.0
                 && ids(&change.voters) == voters.keys.iter().map(|key| key.id.0).collect()
@@ -183,7 +183,7 @@ impl Law for Elections {
 
     fn settled(&mut self, node: &mut Node<'_>) {
         let epoch = node.facts.saved.epoch;
-        law!(
+        invariant!(
             node.raft.role_name() != RoleName::Candidate
                 || !node.is_ready()
                 || !has_majority(node, &self.votes, epoch),

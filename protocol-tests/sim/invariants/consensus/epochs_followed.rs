@@ -15,7 +15,7 @@ use kraftd_core::disk::Command;
 use kraftd_core::raft::{CallFault, RaftError, Request, Response, RoleName};
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, ReplicaKey, Ticket};
 
-use super::{Law, Node, Sent, hint_of, is_other_cluster, names};
+use super::{Invariant, Node, Sent, hint_of, is_other_cluster, names};
 
 #[derive(Default)]
 pub(super) struct Epochs {
@@ -58,7 +58,7 @@ impl Epochs {
     }
 }
 
-impl Law for Epochs {
+impl Invariant for Epochs {
     fn request(&mut self, node: &mut Node<'_>, ticket: Ticket, request: &Request) {
         let (cluster, leader, receiver) = match request {
             Request::Vote(it) | Request::StatusQuery(it) => {
@@ -105,7 +105,7 @@ impl Law for Epochs {
     fn responds(&mut self, node: &mut Node<'_>, ticket: Ticket, request: &Request, it: &Response) {
         let own = node.key.id;
         match (request, it) {
-            (Request::Vote(vote), Response::Vote(it)) => law!(
+            (Request::Vote(vote), Response::Vote(it)) => invariant!(
                 it.hint.epoch == vote.epoch
                     || !matches!(
                         it.error.code(),
@@ -115,7 +115,7 @@ impl Law for Epochs {
             ),
             (_, Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it)) => {
                 if let Some((error, why)) = self.errors.remove(&ticket) {
-                    law!(
+                    invariant!(
                         it.error == error,
                         "{why}, but node {own} answers {request:?} with {it:?}"
                     );
@@ -149,7 +149,7 @@ impl Law for Epochs {
             || new.leader == own
             || (new.epoch, new.leader) == (old.epoch, old.leader)
             || self.named.contains(&(new.epoch, new.leader));
-        law!(
+        invariant!(
             is_allowed && is_leader_named,
             "node {} goes from {old:?} to {new:?}",
             node.key.id
@@ -160,13 +160,13 @@ impl Law for Epochs {
         let (raft, saved) = (node.raft, &node.facts.saved);
         let has = (raft.epoch(), raft.leader());
         if let Some(due) = self.due.take() {
-            law!(
+            invariant!(
                 has.0 > due.0 || (has.0 == due.0 && (due.1.is_none() || has.1 == due.1)),
                 "node {} has learned of {due:?}, but has {has:?}",
                 node.key.id
             );
         }
-        law!(
+        invariant!(
             !node.is_ready()
                 || (has == (saved.epoch, saved.leader)
                     && raft.voted().map(|it| it.id) == saved.voted.map(|it| it.id)

@@ -13,7 +13,7 @@
 //!   stream ends or until its deadline.
 //! * A response has the commit offset, but not before the leader has committed in its epoch.
 //!
-//! The laws do not keep a list of snapshots: they ask the node for its newest one.
+//! The invariants do not keep a list of snapshots: they ask the node for its newest one.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +23,8 @@ use kraftd_core::raft::{FetchRequest, FetchResponse, RaftError, Request, Respons
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, OffsetAndEpoch, Ticket};
 
-use super::{Law, Node, is_other_cluster};
-use crate::laws::copies_kept;
+use super::{Invariant, Node, is_other_cluster};
+use crate::invariants::copies_kept;
 
 /// A stream of writes has so many commits, with less than this time after each.
 const STREAM_COMMITS: u32 = 8;
@@ -194,7 +194,7 @@ fn is_match(content: Content, it: &FetchResponse) -> bool {
 fn check_records(node: &Node<'_>, fetch: &FetchRequest, it: &FetchResponse) {
     let (log, own) = (&node.disk.view, node.key.id);
     let commit = node.facts.commit;
-    law!(
+    invariant!(
         (it.hint.epoch.0, it.hint.leader) == (fetch.current_leader_epoch, Some(own))
             && (it.high_watermark < 0
                 || (it.high_watermark <= commit.offset.0 && commit.epoch >= it.hint.epoch))
@@ -207,7 +207,7 @@ fn check_records(node: &Node<'_>, fetch: &FetchRequest, it: &FetchResponse) {
     let (mut bytes, mut next, mut count) = (it.records.clone(), Offset(fetch.fetch_offset), 0);
     while let Some(batch) = Batch::take_from(&mut bytes).expect("a leader serves valid batches") {
         let (offset, epoch) = (batch.end_offset(), batch.epoch());
-        law!(
+        invariant!(
             (batch.base_offset()..offset).contains(&next)
                 && log.has(OffsetAndEpoch { offset, epoch }),
             "node {own} answers {fetch:?} with a batch from {} to {offset} of {epoch}",
@@ -215,14 +215,14 @@ fn check_records(node: &Node<'_>, fetch: &FetchRequest, it: &FetchResponse) {
         );
         (next, count) = (offset, count + 1);
     }
-    law!(
+    invariant!(
         bytes.is_empty() && (count < 2 || it.records.len() as i64 <= i64::from(fetch.max_bytes)),
         "node {own} answers {fetch:?} with {count} batches in {} bytes",
         it.records.len()
     );
 }
 
-impl Law for Fetches {
+impl Invariant for Fetches {
     fn event(&mut self, _: &mut Node<'_>, event: &Event) {
         self.is_timer = matches!(event, Event::WakeUp);
     }
@@ -304,7 +304,7 @@ impl Law for Fetches {
             && open.deadline.is_some_and(|deadline| node.now < deadline)
             && (open.end, open.commit) == (node.disk.view.end(), node.own_commit())
             && !node.facts.voters.is_static();
-        law!(
+        invariant!(
             (is_match(open.content, it)
                 || may_be_deleted
                 || (has_changed && is_match(content(node, fetch), it)))
@@ -349,7 +349,7 @@ impl Law for Fetches {
             if is_excused {
                 node.count("excused a voter's wait for the commit during a stream of writes");
             }
-            law!(
+            invariant!(
                 open.content == Content::Nothing
                     && node.leads()
                     && has_time

@@ -19,7 +19,7 @@ use kraftd_core::node::Event;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Token};
 
-use super::{Law, Node};
+use super::{Invariant, Node};
 use crate::disk::partition;
 
 /// One of this many appends is checked.
@@ -58,7 +58,7 @@ fn check_state(node: &Node<'_>) {
     let [leader, voted] =
         [state.leader, state.voted.map(|it| it.id)].map(|it| it.map_or(-1, |id| id.0));
     let is_won = file["leaderId"] == -1 && file["votedId"] == leader && leader != node.key.id.0;
-    law!(
+    invariant!(
         file["leaderEpoch"] == state.epoch.0
             && file["data_version"] == state.kraft_version
             && (is_won || (file["leaderId"] == leader && file["votedId"] == voted)),
@@ -72,13 +72,13 @@ fn check_segments(node: &Node<'_>) {
     for (base, path) in files(node, "log") {
         let mut bytes = Bytes::from(memory.content(&path).unwrap_or_default());
         let (size, mut end, mut lasts) = (bytes.len(), base, BTreeMap::new());
-        law!(
+        invariant!(
             next.is_none_or(|next| next == base),
             "{path:?} follows {next:?}"
         );
         while let Some(batch) = Batch::take_from(&mut bytes).expect("valid batches") {
             let (offset, epoch) = (batch.end_offset(), batch.epoch());
-            law!(
+            invariant!(
                 batch.base_offset() == end
                     && (offset < log.base() || log.has(OffsetAndEpoch { offset, epoch })),
                 "{path:?} has a batch of {epoch} up to {offset} after {end}"
@@ -86,7 +86,7 @@ fn check_segments(node: &Node<'_>) {
             lasts.insert(size - bytes.len() - batch.size(), offset.0 - 1 - base.0);
             end = offset;
         }
-        law!(bytes.is_empty(), "{path:?} ends inside a batch");
+        invariant!(bytes.is_empty(), "{path:?} ends inside a batch");
         let index = memory
             .content(&path.with_extension("index"))
             .unwrap_or_default();
@@ -98,14 +98,14 @@ fn check_segments(node: &Node<'_>) {
         {
             let (last, position) = ((entry >> 32) as i64, entry as u32 as usize);
             // A power cut can leave zeros in a file that no start reads.
-            law!(
+            invariant!(
                 entry == 0 || lasts.get(&position) == Some(&last),
                 "the index of {path:?} has {last} at {position}"
             );
         }
         next = Some(end);
     }
-    law!(
+    invariant!(
         next == Some(log.end()),
         "the segments end at {next:?}, not at {}",
         log.end()
@@ -116,7 +116,7 @@ fn check_segments(node: &Node<'_>) {
 fn check_start(node: &Node<'_>, start: OffsetAndEpoch, is_replaced: bool) {
     let segments = Vec::from_iter(files(node, "log").into_keys());
     let snapshots = Vec::from_iter(files(node, "checkpoint").into_keys());
-    law!(
+    invariant!(
         segments.first().is_some_and(|it| *it <= start.offset)
             && segments.get(1).is_none_or(|it| *it > start.offset)
             && snapshots.contains(&start.offset)
@@ -133,7 +133,7 @@ fn check_commit(node: &Node<'_>, least: Offset) {
         .lines()
         .filter_map(|it| number(it, 2).zip(number(it, 3)));
     let stored = Offset(slots.max().unwrap_or_default().1);
-    law!(
+    invariant!(
         (least..=node.disk.durable.end()).contains(&stored),
         "node {} has stored the commit offset {stored} after {least}: {text}",
         node.key.id
@@ -158,7 +158,7 @@ impl Files {
         // A failed write of the file is reported after the append.
         let is_sound = !node.disk.has_failed && !node.disk.is_full;
         let is_due = is_sound && self.epoch_began.is_some_and(|it| time > it.1 + EPOCHS_MS);
-        law!(
+        invariant!(
             all.starts_with(&stored) && (!is_due || stored == all),
             "node {} has the epochs {all:?}, but its file {stored:?}",
             node.key.id
@@ -166,7 +166,7 @@ impl Files {
     }
 }
 
-impl Law for Files {
+impl Invariant for Files {
     fn writes(&mut self, node: &mut Node<'_>, command: &Command) {
         match command {
             Command::Append { token, .. } => {

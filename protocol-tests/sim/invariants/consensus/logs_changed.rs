@@ -17,7 +17,7 @@ use kraftd_core::raft::{CallFault, Request, Response};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch};
 
 use super::voter_sets::NewBatch;
-use super::{Law, Node, Sent};
+use super::{Invariant, Node, Sent};
 
 #[derive(Default)]
 pub(super) struct Logs {
@@ -55,7 +55,7 @@ impl Logs {
     }
 }
 
-impl Law for Logs {
+impl Invariant for Logs {
     fn event(&mut self, _: &mut Node<'_>, event: &Event) {
         if let Event::Disk(
             Completion::SnapshotWritten { stored, .. }
@@ -84,7 +84,7 @@ impl Law for Logs {
             && fetch.fetch_offset < i64::MAX
         {
             let (end, durable) = (node.disk.view.last(), node.disk.durable.last());
-            law!(
+            invariant!(
                 (fetch.fetch_offset, fetch.last_fetched_epoch) == (end.offset.0, end.epoch.0)
                     && durable == end
                     && fetch.current_leader_epoch == node.facts.saved.epoch.0
@@ -135,7 +135,7 @@ impl Law for Logs {
             }
             _ => true,
         };
-        law!(
+        invariant!(
             is_allowed,
             "node {} with a log from {} to {}, {saved:?} and {:?}: {command:?}",
             node.key.id,
@@ -146,7 +146,7 @@ impl Law for Logs {
     }
 
     fn creates(&mut self, node: &mut Node<'_>, batch: &NewBatch) {
-        law!(
+        invariant!(
             node.leads()
                 && batch.end.epoch == node.facts.saved.epoch
                 && (!batch.control.is_empty() || node.own_commit().is_some()),

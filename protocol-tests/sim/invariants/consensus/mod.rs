@@ -1,8 +1,8 @@
 //! The rules of Raft, checked when a node decides. Each process has a [`Witness`], which sees its
-//! inputs and its effects in their order and passes them to the laws of this folder.
+//! inputs and its effects in their order and passes them to the invariants of this folder.
 //!
-//! A node defers inputs while it writes its election state. The laws know the exact state of a
-//! decision only for the other inputs ([`Node::is_ready`]). For deferred ones they check what is
+//! A node defers inputs while it writes its election state. The invariants know the exact state of
+//! a decision only for the other inputs ([`Node::is_ready`]). For deferred ones they check what is
 //! forbidden, but not what is due. They end for a process whose files an operator has replaced.
 
 mod commits_acknowledged;
@@ -23,7 +23,7 @@ use kraftd_core::disk::{Command, Completion};
 use kraftd_core::node::{self, Answer, Effect, Event, PeerAnswer};
 use kraftd_core::raft::{PeerRequest, Raft};
 use kraftd_core::types::{CallId, OffsetAndEpoch};
-use view::{Facts, Law, Node, Sent, hint_of, is_other_cluster, is_victory};
+use view::{Facts, Invariant, Node, Sent, hint_of, is_other_cluster, is_victory};
 use voter_sets::{History, names};
 
 use super::Counts;
@@ -43,7 +43,7 @@ pub(crate) struct Witness {
     pub life: u64,
     facts: Facts,
     calls: BTreeMap<CallId, Sent>,
-    laws: [Box<dyn Law>; 9],
+    invariants: [Box<dyn Invariant>; 9],
 }
 
 impl Witness {
@@ -60,7 +60,7 @@ impl Witness {
                 voters: history.at(disk.view.last()),
             },
             calls: BTreeMap::new(),
-            laws: [
+            invariants: [
                 Box::new(votes_granted::Votes::new(fetch_timeout_ms)),
                 Box::<elections_won::Elections>::default(),
                 Box::<epochs_followed::Epochs>::default(),
@@ -74,7 +74,7 @@ impl Witness {
         }
     }
 
-    fn each(&mut self, it: &mut Process<'_>, check: impl Fn(&mut dyn Law, &mut Node<'_>)) {
+    fn each(&mut self, it: &mut Process<'_>, check: impl Fn(&mut dyn Invariant, &mut Node<'_>)) {
         if it.disk.replaced.is_some() {
             return;
         }
@@ -86,19 +86,21 @@ impl Witness {
             facts: &self.facts,
             counts: it.counts,
         };
-        for law in &mut self.laws {
-            check(law.as_mut(), &mut node);
+        for invariant in &mut self.invariants {
+            check(invariant.as_mut(), &mut node);
         }
     }
 
     pub(crate) fn event(&mut self, it: &mut Process<'_>, event: &Event) {
-        self.each(it, |law, node| law.event(node, event));
+        self.each(it, |invariant, node| invariant.event(node, event));
         match event {
             Event::Request {
                 ticket, request, ..
             } => {
                 if let node::Request::Raft { request, .. } = &**request {
-                    self.each(it, |law, node| law.request(node, *ticket, request));
+                    self.each(it, |invariant, node| {
+                        invariant.request(node, *ticket, request)
+                    });
                 }
             }
             Event::Answered { call, outcome } => {
@@ -108,7 +110,9 @@ impl Witness {
                     Err(fault) => Err(*fault),
                 };
                 if let Some(sent) = self.calls.remove(call) {
-                    self.each(it, |law, node| law.answered(node, &sent, outcome));
+                    self.each(it, |invariant, node| {
+                        invariant.answered(node, &sent, outcome)
+                    });
                 }
             }
             Event::Disk(Completion::QuorumStateSaved(token)) => {
@@ -131,7 +135,9 @@ impl Witness {
                 if let (Some(node::Request::Raft { request, .. }), Answer::Raft(answer)) =
                     (request, answer)
                 {
-                    self.each(it, |law, node| law.responds(node, *ticket, request, answer));
+                    self.each(it, |invariant, node| {
+                        invariant.responds(node, *ticket, request, answer)
+                    });
                 }
             }
             Effect::Send {
@@ -140,7 +146,7 @@ impl Witness {
                 request: PeerRequest::Raft(request),
             } => {
                 let sent = (to.name, request.clone());
-                self.each(it, |law, node| law.sends(node, &sent));
+                self.each(it, |invariant, node| invariant.sends(node, &sent));
                 self.calls.insert(*call, sent);
             }
             Effect::Disk(command) => self.command(it, history, command),
@@ -149,7 +155,7 @@ impl Witness {
     }
 
     fn command(&mut self, it: &mut Process<'_>, history: &mut History, command: &Command) {
-        self.each(it, |law, node| law.writes(node, command));
+        self.each(it, |invariant, node| invariant.writes(node, command));
         match command {
             Command::Append {
                 end,
@@ -160,7 +166,7 @@ impl Witness {
                 let (offset, epoch) = (*end, *epoch);
                 let end = OffsetAndEpoch { offset, epoch };
                 if let Some(batch) = history.add(end, &self.facts.voters, batches) {
-                    self.each(it, |law, node| law.creates(node, &batch));
+                    self.each(it, |invariant, node| invariant.creates(node, &batch));
                 }
                 self.facts.voters = history.at(end);
             }
@@ -186,6 +192,6 @@ impl Witness {
         if !it.raft.is_leader() {
             self.facts.won = None;
         }
-        self.each(it, |law, node| law.settled(node));
+        self.each(it, |invariant, node| invariant.settled(node));
     }
 }

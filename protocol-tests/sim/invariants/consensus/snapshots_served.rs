@@ -12,7 +12,7 @@ use kraftd_core::types::{ErrorCode, OffsetAndEpoch, Ticket};
 use kraftd_storage::snapshot;
 
 use super::fetches_served::{HELD, leader_error};
-use super::{Law, Node, is_other_cluster};
+use super::{Invariant, Node, is_other_cluster};
 use crate::disk::partition;
 
 #[derive(Default)]
@@ -46,7 +46,7 @@ fn is_valid(node: &Node<'_>, fetch: &FetchSnapshotRequest, it: &FetchSnapshotRes
     }
 }
 
-impl Law for Snapshots {
+impl Invariant for Snapshots {
     fn request(&mut self, node: &mut Node<'_>, ticket: Ticket, request: &Request) {
         if let Request::FetchSnapshot(fetch) = request
             && node.is_ready()
@@ -69,7 +69,7 @@ impl Law for Snapshots {
         let Some(error) = self.due.remove(&ticket) else {
             return;
         };
-        law!(
+        invariant!(
             error.map_or_else(|| is_valid(node, fetch, it), |code| code == it.error.code()),
             "node {} answers {fetch:?} with {it:?}",
             node.key.id

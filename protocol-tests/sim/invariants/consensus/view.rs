@@ -1,4 +1,4 @@
-//! What a law of this folder sees of a process, and what it implements.
+//! What an invariant of this folder sees of a process, and what it implements.
 
 use std::rc::Rc;
 
@@ -10,7 +10,7 @@ use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Tick
 use super::voter_sets::{NewBatch, VoterSet};
 use crate::cluster::CLUSTER;
 use crate::disk::Disk;
-use crate::laws::Counts;
+use crate::invariants::Counts;
 
 /// What the inputs and effects of a process have shown so far.
 pub(super) struct Facts {
@@ -26,7 +26,7 @@ pub(super) struct Facts {
     pub voters: Rc<VoterSet>,
 }
 
-/// What a law sees of a process.
+/// What an invariant sees of a process.
 pub(super) struct Node<'a> {
     pub key: ReplicaKey,
     pub raft: &'a Raft,
@@ -60,8 +60,8 @@ impl Node<'_> {
 /// A request of the process, with its receiver.
 pub(super) type Sent = (PeerName, Request);
 
-/// A law about the decisions of one process.
-pub(super) trait Law {
+/// An invariant about the decisions of one process.
+pub(super) trait Invariant {
     /// Any input, before the call.
     fn event(&mut self, _: &mut Node<'_>, _: &Event) {}
     /// A request of another node, before the call.

@@ -9,8 +9,8 @@
 //!   once. Success needs the record, and its commit unless the request waives that.
 //! * A leader resigns when its removal is committed. Without proof, it waits for a second batch.
 //!
-//! The leader asks a new voter for its versions, so the law cannot say that an addition is due. A
-//! removal is due only while all other voters fetch.
+//! The leader asks a new voter for its versions, so the invariant cannot say that an addition is
+//! due. A removal is due only while all other voters fetch.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use kraftd_core::records::control::ControlRecord;
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, ReplicaKey, Ticket};
 
 use super::voter_sets::NewBatch;
-use super::{Law, Node, is_other_cluster, names};
+use super::{Invariant, Node, is_other_cluster, names};
 
 /// No leader takes a voter for silent before this time.
 const RECENT_MS: u64 = 500;
@@ -85,7 +85,7 @@ impl Changes {
     }
 }
 
-impl Law for Changes {
+impl Invariant for Changes {
     fn request(&mut self, node: &mut Node<'_>, ticket: Ticket, request: &Request) {
         let (cluster, voter, is_addition, needs_commit) = match request {
             Request::AddVoter(it) => (&it.cluster_id, it.voter, true, it.ack_when_committed),
@@ -126,7 +126,7 @@ impl Law for Changes {
         };
         let change = self.open.remove(&ticket).expect("an open request");
         let is_done = |end| !change.needs_commit || end <= node.facts.commit.offset;
-        law!(
+        invariant!(
             change.due.is_none_or(|(code, _)| code == it.error)
                 && (it.error != ErrorCode::None || change.written.is_some_and(is_done)),
             "node {} answers {request:?} with {it:?}; due: {:?}",
@@ -159,7 +159,7 @@ impl Law for Changes {
             }
             _ => false,
         };
-        law!(
+        invariant!(
             is_allowed && !new.is_static(),
             "node {} with the commit {} goes from {old:?} to {new:?}",
             node.key.id,
@@ -172,7 +172,7 @@ impl Law for Changes {
         for change in self.open.values_mut() {
             // A timer of the same call may have begun a write, for which the request waits.
             let due = change.due.take().filter(|_| node.is_ready());
-            law!(
+            invariant!(
                 due.is_none_or(|(code, _)| code == ErrorCode::None && change.written.is_some()),
                 "node {own} delays the change of {:?}; due: {due:?}",
                 change.voter
@@ -183,7 +183,7 @@ impl Law for Changes {
             let is_equal = has.len() == voters.keys.len()
                 && has.iter().all(|voter| voters.keys.contains(&voter.key));
             // A node that was not formatted as a voter does not know the first voters.
-            law!(
+            invariant!(
                 is_equal || (voters.end.is_none() && has.is_empty()),
                 "node {own} has the voters {has:?}, but its log {voters:?}"
             );
@@ -192,7 +192,7 @@ impl Law for Changes {
             let (commit, mut ends) = (node.facts.commit, node.disk.view.ends());
             node.raft.leads_unproven() && ends.find(|it| it.epoch == commit.epoch) == Some(commit)
         };
-        law!(
+        invariant!(
             !node.leads()
                 || voters.end > node.own_commit()
                 || voters.contains(node.key)

@@ -17,7 +17,7 @@ use kraftd_core::node::Event;
 use kraftd_core::raft::{CallFault, PeerName, RaftError, Request, Response, RoleName, VoteRequest};
 use kraftd_core::types::{Epoch, ErrorCode, NodeId, Offset, Ticket};
 
-use super::{Law, Node, Sent, is_other_cluster, names};
+use super::{Invariant, Node, Sent, is_other_cluster, names};
 
 /// No response of a leader is late before this time.
 const RECENT_MS: u64 = 100;
@@ -120,7 +120,7 @@ impl Votes {
     }
 }
 
-impl Law for Votes {
+impl Invariant for Votes {
     fn event(&mut self, node: &mut Node<'_>, event: &Event) {
         // Responses wait while the election state is written.
         if matches!(event, Event::Disk(Completion::QuorumStateSaved(_))) {
@@ -182,7 +182,7 @@ impl Law for Votes {
         };
         // A leader appends its waiting batch first.
         let granted = granted.filter(|granted| !granted || end == node.disk.view.end());
-        law!(
+        invariant!(
             it.error == error && granted.is_none_or(|granted| granted == it.granted),
             "{why}, but node {} answers {request:?} with {it:?}",
             node.key.id
@@ -202,7 +202,7 @@ impl Law for Votes {
                 if let Some(voted) = state.voted.filter(|it| is_new && it.id != node.key.id) {
                     let offer = self.offers.get(&(state.epoch, voted.id));
                     let own = node.disk.view.position();
-                    law!(
+                    invariant!(
                         offer >= Some(&own),
                         "node {} with the log {own:?} votes for the log {offer:?}: {state:?}",
                         node.key.id

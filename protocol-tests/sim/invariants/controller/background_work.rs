@@ -11,8 +11,9 @@
 //! session. After its interval without changes, no periodic election is possible.
 //!
 //! As in Kafka, a replica that an unfenced broker gets, or that comes online there, waits for a
-//! periodic election. A replica whose hold has ended does not. `logs_compared.rs` has the laws of
-//! the elections that wait for a comparison, and `sick_brokers_moved.rs` has further causes.
+//! periodic election. A replica whose hold has ended does not. `logs_compared.rs` has the
+//! invariants of the elections that wait for a comparison, and `sick_brokers_moved.rs` has further
+//! causes.
 
 use kraftd_core::controller::{Request, Settings};
 use kraftd_core::image::Image;
@@ -24,8 +25,8 @@ use super::elections_requested::is_needed;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Election, applied};
 use super::{Decision, Soft, late_brokers, logs_compared, sick_brokers_moved};
-use crate::laws::Counts;
-use crate::laws::only_sick_listed::Alibis;
+use crate::invariants::Counts;
+use crate::invariants::only_sick_listed::Alibis;
 
 /// The time between two checks of the sessions.
 const CHECK_MS: u64 = 100;
@@ -102,7 +103,7 @@ fn check_change(
     {
         return it.count(event);
     }
-    law!(
+    invariant!(
         new != *old && causes > 0,
         "at offset {at}, {}-{} goes from {old:?} to {new:?} instead of {allowed:?}",
         found.topic.name(),
@@ -158,7 +159,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, alibis: &Alibis) {
             | Record::ProducerIds(_) => true,
             _ => false,
         };
-        law!(has_cause, "{record:?} at offset {at} has no cause");
+        invariant!(has_cause, "{record:?} at offset {at} has no cause");
     }
 }
 
@@ -178,7 +179,7 @@ pub(super) fn is_done(
             let contact = soft.contacts.get(&(broker.id.0, broker.epoch.0));
             // A controller that was stalled waits for an eighth of a session.
             let latest = contact.map(|at| (at + session_ms + 1).max(now + session_ms / 8));
-            law!(
+            invariant!(
                 Some(wakeup) <= latest,
                 "at {now}, the next timer is at {wakeup}; {} was heard at {contact:?}",
                 broker.id
@@ -227,7 +228,7 @@ fn check_leaders(image: &Image, soft: &Soft, doubts: &mut Doubts, election: Elec
             Election::Unclean => !found.allows_unclean(),
         };
         let may_wait = may_wait || logs_compared::may_wait(doubts, &found, &due);
-        law!(
+        invariant!(
             (leader == found.old.leader || may_wait) && !stops(found.old.leader),
             "the controller is idle, but {election:?} elects {leader} in {}-{}: {:?}",
             found.topic.name(),

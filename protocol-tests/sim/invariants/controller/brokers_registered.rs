@@ -40,7 +40,7 @@ pub(super) fn sender(
     it.expect(due, if is_held { 0 } else { code_of(outcome) }, request);
     if let Some(Ok(Reply::AllocateProducerIds(block))) = outcome {
         let (start, next) = (it.before.next_producer_id(), it.after.next_producer_id());
-        law!(
+        invariant!(
             (block.producer_id_start.0, block.producer_id_len, next)
                 == (start, 1_000, start + 1_000),
             "{block:?} follows {start}"
@@ -145,7 +145,7 @@ pub(super) fn registration(
     }
     plan.holds(it, record.is_some());
     if let Some(record) = record {
-        law!(
+        invariant!(
             is_record_of(it, soft, (version, request), record),
             "{request:?} at offset {} writes {record:?}",
             it.begin
@@ -219,7 +219,7 @@ fn has_left(image: &Image, id: i32, record: &Record, is_wanted: impl Fn(Partitio
     } in image.partitions().filter(|it| is_wanted(it.state))
     {
         let may_stay = it.isr().len() == 1 && !model::has_elr(image);
-        law!(
+        invariant!(
             it.leader() != id && (may_stay || !it.isr().contains(&id)),
             "{record:?}, but {}-{index} is {it:?}",
             topic.name()

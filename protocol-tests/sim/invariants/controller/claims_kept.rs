@@ -60,7 +60,7 @@ pub(super) fn elects(
         let mut claimants = logs_compared::returned_claimant(decision, &found)
             .into_iter()
             .chain([choice]);
-        law!(
+        invariant!(
             is_reassignment || claimants.any(|id| is_claim_erased(&found, &unelected, id)),
             "{request:?} ends the wait of {:?} without need",
             found.old
@@ -111,7 +111,7 @@ pub(super) fn holds(decision: &Decision<'_>, request: &Request) {
         let has_begun = wait.since.is_some() || !before.allows_unclean();
         let waiting = decision.doubts.waiting(decision.settings, &before, choice);
         let is_deferred = waiting == Waiting::Required && has_begun && wait.unnoticed.is_none();
-        law!(
+        invariant!(
             !is_deferred || choice_of(&after).is_some(),
             "{request:?} erases the claim of {choice:?} in {:?}: {wait:?}",
             before.old

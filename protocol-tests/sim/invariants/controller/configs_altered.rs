@@ -6,7 +6,7 @@
 //! * Feature levels change all or not at all. A higher level needs an upgrade and a lower one a
 //!   downgrade, all registered nodes must support it, and no downgrade may drop metadata.
 //!
-//! The law does not know which values are valid, so it never says that a change must succeed.
+//! The invariant does not know which values are valid, so it never says that a change must succeed.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ fn values<'a>(image: &'a Image, (kind, name): (i8, &str)) -> Values<'a> {
 fn check(it: &mut Decision<'_>, resource: (i8, &str), due: Option<Values<'_>>) {
     let exists = resource.0 != TOPIC || it.before.topic_by_name(resource.1).is_some();
     let (old, new) = (values(it.before, resource), values(it.after, resource));
-    law!(
+    invariant!(
         new == *due.as_ref().unwrap_or(&old) && (exists || due.is_none()),
         "{resource:?} goes from {old:?} to {new:?} instead of {due:?}"
     );
@@ -53,7 +53,7 @@ fn apply<'a>(values: &mut Values<'a>, change: &'a AlterableConfig, after: &Value
             let list = after.get(key).copied();
             let mut named = items(value).filter(|it| !it.is_empty());
             let mut kept = items(values.get(key).copied()).filter(|it| !it.is_empty());
-            law!(
+            invariant!(
                 named.all(|item| items(list).any(|it| it == item) == (operation == 2))
                     && kept.all(|item| items(list).chain(items(value)).any(|it| it == item)),
                 "{change:?} results in {list:?}"
@@ -81,7 +81,7 @@ fn features(it: &mut Decision<'_>, request: &km::UpdateFeaturesRequest) {
         let supports =
             |range: Option<&(i16, i16)>| range.map_or(new == 0, |it| it.0 <= new && new <= it.1);
         let drops = |level: &i16| name == METADATA_VERSION && new < *level && *level <= old;
-        law!(
+        invariant!(
             (1..=3).contains(&update.upgrade_type)
                 && (new == old || is_upgrade == (new > old))
                 && nodes.all(|features| supports(features.get(name)))
@@ -92,7 +92,7 @@ fn features(it: &mut Decision<'_>, request: &km::UpdateFeaturesRequest) {
             "{update:?} is accepted at level {old}"
         );
     }
-    law!(
+    invariant!(
         it.after.features().level(ELR_VERSION) == 0 || model::level(it.after) >= 23,
         "{request:?} leaves ELR without its records"
     );
@@ -133,7 +133,7 @@ pub(super) fn holds(it: &mut Decision<'_>, request: &Request, reply: &Reply) {
         (Request::UpdateFeatures(request), Reply::UpdateFeatures(reply)) => {
             match reply.error_code {
                 0 => features(it, request),
-                _ => law!(it.records.is_empty(), "{reply:?} after {:?}", it.records),
+                _ => invariant!(it.records.is_empty(), "{reply:?} after {:?}", it.records),
             }
         }
         _ => {}

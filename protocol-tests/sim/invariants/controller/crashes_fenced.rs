@@ -1,5 +1,5 @@
 //! A broker is fenced before the end of its session only on complete evidence, with no heartbeat
-//! since. The numbers are those of the conditions in `safeguards/crash_detection`.
+//! since. The numbers are those of the conditions in `protections/crash_detection`.
 //!
 //! 1. Its connections have closed, or it has not even fetched from a new controller. The controller
 //!    has not stalled in the last two heartbeat intervals.
@@ -13,13 +13,14 @@
 //! 7. Since the refusal, each unfenced broker that shares a partition with it has accepted a
 //!    connection, or has sent a heartbeat or a fetch.
 //!
-//! The signs may be false: all other laws must hold anyway. The laws cannot tell which probes
-//! belong together, so only unit tests check that all listeners of an unseen broker must refuse.
+//! The signs may be false: all other invariants must hold anyway. The invariants cannot tell which
+//! probes belong together, so only unit tests check that all listeners of an unseen broker must
+//! refuse.
 
 use std::collections::BTreeSet;
 
 use kraftd_core::controller::Settings;
-use kraftd_core::controller::safeguards::CrashSignal;
+use kraftd_core::controller::protections::CrashSignal;
 use kraftd_core::keys::CRASH_DETECTION;
 use kraftd_core::records::Record;
 use kraftd_core::types::{NodeId, PortState};
@@ -64,7 +65,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
     let (probe, state) = match sign {
         CrashSignal::Disconnected(id) => {
             soft.evidence.entry(id.0).or_default().is_disconnected = true;
-            law!(
+            invariant!(
                 it.records.is_empty(),
                 "closed connections alone cause {:?}",
                 it.records
@@ -88,12 +89,12 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
         .epoch
         .0;
     let evidence = soft.evidence.remove(&id).unwrap_or_default();
-    law!(
+    invariant!(
         !evidence.witnesses.is_empty() && probe.address.is_some() && probe.epoch.0 == epoch,
         "broker {id} is fenced without evidence at {}",
         it.begin
     );
-    law!(
+    invariant!(
         state == PortState::Refuses,
         "broker {id} is fenced at {}, although its last probe has the result {state:?}",
         it.begin
@@ -101,7 +102,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
 
     let distrust_ms = 2 * it.settings.heartbeat_interval_ms;
     let is_recent_stall = |end: &u64| (*end..end + distrust_ms).contains(&now);
-    law!(
+    invariant!(
         !soft.stall_ends.iter().any(is_recent_stall),
         "broker {id} is fenced at {} by a controller that has just stalled",
         it.begin
@@ -109,7 +110,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
 
     let is_chosen = it.settings.static_configs.contains_key(CRASH_DETECTION);
     for found in Found::all(it.before, |state| state.replicas().contains(&id)) {
-        law!(
+        invariant!(
             is_chosen || found.old.replicas.len() < 2 || !found.allows_unclean(),
             "broker {id} is fenced early, although {} allows unclean elections",
             found.topic.name()
@@ -118,7 +119,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
     for found in Found::all(it.before, |state| state.isr().contains(&id)) {
         let mut remaining = model::without(&found.old.isr, &[id]);
         remaining.retain(|member| found.may_lead(*member));
-        law!(
+        invariant!(
             is_chosen || remaining.len() != 1 || found.min_isr() > 1,
             "broker {id} is fenced early, and leaves one replica to acknowledge in {:?}",
             found.old
@@ -131,7 +132,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &mut Soft, sign: &CrashSignal) 
         .values()
         .filter(|since| now - since.1 <= it.settings.session_timeout_ms)
         .count();
-    law!(
+    invariant!(
         down <= it.before.brokers().len().div_ceil(3),
         "{:?} are down at {}",
         soft.crashed,
@@ -156,7 +157,7 @@ fn overtakes_no_dead_host(decision: &Decision<'_>, soft: &Soft, id: i32, evidenc
 
     for found in Found::all(decision.before, |state| state.replicas().contains(&id)) {
         for &peer in &found.old.replicas {
-            law!(
+            invariant!(
                 is_fenced(peer) || has_shown_life(peer),
                 "broker {id} is fenced before {peer}, whose host may have died: {:?}",
                 found.old
@@ -183,7 +184,7 @@ fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTr
         let (old, new) = (&found.old, &due.java);
         let is_clean =
             new.leader < 0 || old.isr.contains(&new.leader) || old.elr.contains(&new.leader);
-        law!(
+        invariant!(
             is_clean || !found.allows_unclean(),
             "the crash of {id} turns {old:?} into {new:?}"
         );
@@ -191,11 +192,11 @@ fn leave_partitions(it: &mut Decision<'_>, soft: &Soft, id: i32, witnesses: &BTr
         let is_alone = old.isr == [id];
         let mut successors = model::without(if is_alone { &old.elr } else { &old.isr }, &[id]);
         successors.retain(|successor| found.may_lead(*successor));
-        law!(
+        invariant!(
             (is_alone && successors.is_empty()) || successors.iter().any(is_alive),
             "the crash of {id} leaves no living member in {old:?}"
         );
-        law!(
+        invariant!(
             successors.iter().all(is_accounted_for),
             "the crash of {id} leaves a silent member in {old:?}"
         );

@@ -1,4 +1,4 @@
-//! One decision as the laws of this folder see it, and what they remember of earlier ones.
+//! One decision as the invariants of this folder see it, and what they remember of earlier ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::{ApiError, ErrorCode, Now, Ticket};
 
 use super::doubts::Doubts;
-use crate::laws::Counts;
+use crate::invariants::Counts;
 
 /// An error code with its reason, which is also the event that the simulation counts.
 pub(super) type Verdict = (ErrorCode, &'static str);
@@ -55,7 +55,7 @@ impl<'a> Decision<'a> {
         of: &dyn std::fmt::Debug,
     ) -> bool {
         let found = ErrorCode::of(code);
-        law!(
+        invariant!(
             found == due.map_or(ErrorCode::None, |it| it.0),
             "{found} instead of {due:?} at offset {} for {of:?}",
             self.begin
@@ -119,7 +119,7 @@ pub(super) struct FirstSession {
     pub lasts_until: u64,
 }
 
-/// What a controller knows beside the image, as the laws derive it from its decisions.
+/// What a controller knows beside the image, as the invariants derive it from its decisions.
 #[derive(Default)]
 pub(super) struct Soft {
     /// Since when each leader may not drop all its followers.

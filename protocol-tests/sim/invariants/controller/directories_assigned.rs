@@ -163,7 +163,7 @@ pub(super) fn holds(
     let refusal = Code::LeaderNotAvailable.code();
     let codes = reply.map_or_else(|| vec![refusal; named.len()], codes_of);
     let are_all_held = !codes.is_empty() && codes.iter().all(|it| *it == refusal);
-    law!(
+    invariant!(
         codes.len() == named.len() && (are_all_held && it.records.is_empty()) == reply.is_none(),
         "{request:?} gets {reply:?}"
     );

@@ -1,4 +1,4 @@
-//! What a controller knows of doubtful elections, as the laws derive it from its inputs.
+//! What a controller knows of doubtful elections, as the invariants derive it from its inputs.
 //!
 //! An unclean election must wait for a comparison. So must that of a replica which has stayed in
 //! the ISR through a crash or a failover, or has got a new directory since the last leader. No
@@ -40,8 +40,8 @@ pub(super) struct Answer {
     pub must_count: bool,
 }
 
-/// One leader epoch without a leader. A controller can begin a wait without a record, so the laws
-/// know only bounds for its start.
+/// One leader epoch without a leader. A controller can begin a wait without a record, so the
+/// invariants know only bounds for its start.
 #[derive(Debug, Default)]
 pub(super) struct Wait {
     pub leader_epoch: i32,

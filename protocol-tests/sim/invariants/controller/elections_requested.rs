@@ -77,7 +77,7 @@ pub(super) fn holds(
         for result in &topic.partition_result {
             let key = (topic.topic.as_str(), result.partition_id);
             let at = due.iter().position(|it| (it.0, it.1) == key);
-            law!(at.is_some(), "{result:?} of {key:?} for {request:?}");
+            invariant!(at.is_some(), "{result:?} of {key:?} for {request:?}");
             let mut verdict = at.and_then(|at| due.remove(at).2);
             let [old, new] =
                 [it.before, it.after].map(|it| Found::new(it, it.topic_by_name(key.0), key.1));
@@ -91,6 +91,6 @@ pub(super) fn holds(
             }
         }
     }
-    law!(due.is_empty(), "no results for {due:?}");
+    invariant!(due.is_empty(), "no results for {due:?}");
     !waits
 }

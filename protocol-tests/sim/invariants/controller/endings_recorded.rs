@@ -17,14 +17,14 @@ pub(super) fn holds(
     let (topic_id, index) = found.key;
     let mut all = decision.records().filter_map(Comparison::of);
     let ended = all.find(|ended| ended.announces(topic_id, index, leader));
-    law!(ended.is_some(), "no record for {:?}: {wait:?}", found.old);
+    invariant!(ended.is_some(), "no record for {:?}: {wait:?}", found.old);
     let doubt = ended.as_ref().and_then(Comparison::doubt);
     let length = |id| Some(wait.answer(found.image, id)?.log.entries.len());
     let mut others = found.old.replicas.iter().copied();
     let is_covered = |id| {
         [leader, choice].contains(&id) || (length(id).is_some() && length(id) <= length(leader))
     };
-    law!(
+    invariant!(
         doubt.is_some() || others.all(is_covered),
         "{ended:?} hides a loss: {wait:?}"
     );

@@ -22,7 +22,7 @@ use super::decision::FirstSession;
 use super::model::{self, Found, NO_LEADER};
 use super::partitions_changed::{Plan, Wish};
 use super::{Decision, Soft};
-use crate::laws::only_sick_listed::{listed, may_act};
+use crate::invariants::only_sick_listed::{listed, may_act};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
@@ -183,7 +183,7 @@ pub(super) fn holds(
     let is_fenced = (fences && is_done) || (old.fenced && step != Step::Unfence);
     let is_recorded = step == Step::BeginShutdown
         || (step == Step::Stop && it.has_guard && model::is_active(it.before, id));
-    law!(
+    invariant!(
         (reply.is_caught_up, reply.is_fenced, new.fenced) == (is_caught_up, is_fenced, is_fenced)
             && reply.should_shut_down == (step == Step::Stop && is_done)
             && new.in_controlled_shutdown == (old.in_controlled_shutdown || is_recorded),
@@ -230,7 +230,7 @@ fn check_directories(
     let set = |it: Option<&Vec<Uuid>>| it.map(|it| BTreeSet::from_iter(it.iter().copied()));
     let reported = request.cordoned_log_dirs.as_ref();
     let reported = reported.filter(|_| model::level(it.before) >= model::CORDON_LEVEL);
-    law!(
+    invariant!(
         (new.directories == left || (may_stay && new.directories == old.directories))
             && set(new.cordoned_directories.as_ref())
                 == set(reported.or(old.cordoned_directories.as_ref())),

@@ -12,7 +12,7 @@ use kraftd_core::controller::Reply;
 use kraftd_core::types::{ApiError, ErrorCode, Offset, Ticket};
 
 use super::isrs_altered::{self, Expected, Slice};
-use crate::laws::Counts;
+use crate::invariants::Counts;
 
 struct OpenRequest {
     /// With all partitions of the request.
@@ -89,7 +89,7 @@ impl SlicedRequests {
         }
 
         let ticket = *ticket;
-        law!(
+        invariant!(
             !self.has_unfinished_before(ticket, slice.sender.0),
             "a slice of {ticket:?} overtakes an earlier request of broker {}",
             slice.sender.0
@@ -112,7 +112,7 @@ impl SlicedRequests {
         reply: &Result<Reply, ApiError>,
         committed: Offset,
     ) -> bool {
-        law!(
+        invariant!(
             !self.overtakers.remove(&ticket) || reply.is_err(),
             "{ticket:?} overtakes an earlier request of its broker"
         );
@@ -121,7 +121,7 @@ impl SlicedRequests {
         };
 
         if let Err(error) = reply {
-            law!(
+            invariant!(
                 error.code == ErrorCode::NotController,
                 "a request fails with {error} after {} of its partitions",
                 open.decided
@@ -129,7 +129,7 @@ impl SlicedRequests {
             self.open.remove(&ticket);
             return false;
         }
-        law!(
+        invariant!(
             open.is_finished && open.records_end <= committed,
             "the response to {ticket:?} leaves before its last slice is committed"
         );

@@ -13,7 +13,7 @@ use kraftd_core::types::{ErrorCode as Code, Uuid};
 use super::model::{self, Found, contains_all, has_duplicate};
 use super::partitions_changed::Plan;
 use super::{Decision, Soft, Verdict, first};
-use crate::laws::only_sick_listed::may_act;
+use crate::invariants::only_sick_listed::may_act;
 
 /// Each member with the broker epoch that the leader knows; -1 skips its check.
 fn members(version: i16, wanted: &PartitionData) -> Vec<(i32, i64)> {
@@ -177,13 +177,13 @@ pub(super) fn is_answered(expected: &[Expected], response: &AlterPartitionRespon
         let own = topic.partitions.iter();
         own.map(|result| (topic.topic_id, result))
     }));
-    law!(
+    invariant!(
         results.len() == expected.len(),
         "{response:?} instead of {expected:?}"
     );
 
     for (found, due) in results.into_iter().zip(expected) {
-        law!(
+        invariant!(
             found == (due.topic_id, &due.result),
             "{found:?} instead of {:?} ({:?})",
             due.result,

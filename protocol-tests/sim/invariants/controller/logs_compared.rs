@@ -1,6 +1,6 @@
 //! The end of a doubtful election (`doubts.rs`).
 //!
-//! | law | |
+//! | invariant | |
 //! |---|---|
 //! | not early | the awaited replicas have answered, a query was refused, or the wait is over |
 //! | not late | an idle controller has no expired wait, and no request beyond half its timeout |
@@ -36,7 +36,7 @@ use super::model::{self, Found, NO_LEADER, State};
 use super::partitions_changed::{Due, Election, Wish};
 use super::{Decision, Soft, backlogs, endings_recorded};
 use crate::brokers::answers::Answered;
-use crate::laws::{elections_keep_messages, overrulings_proven};
+use crate::invariants::{elections_keep_messages, overrulings_proven};
 
 pub(crate) const ENDED_EARLY: &str = "wait ends before its claim is erased";
 pub(crate) const EXCUSED: &str = "excused a second wait for a proof";
@@ -206,7 +206,7 @@ impl Wait {
             .is_some_and(|answer| answer.must_count)
     }
 
-    /// The law that demands a longer wait: the comparison of `choice` with a rival lacks only
+    /// The invariant that demands a longer wait: the comparison of `choice` with a rival lacks only
     /// answers of cold brokers, or of a late host.
     fn reason_to_wait(
         &self,
@@ -399,7 +399,7 @@ pub(super) fn fetched(decision: &mut Decision<'_>, id: NodeId) {
 }
 
 pub(super) fn answered(it: &mut Decision<'_>, Answered { answer, logs }: Answered) {
-    law!(it.records.is_empty(), "{answer:?} writes {:?}", it.records);
+    invariant!(it.records.is_empty(), "{answer:?} writes {:?}", it.records);
     let (id, broker_epoch) = (answer.query.broker.0, answer.query.epoch.0);
     if model::broker(it.before, id).is_none_or(|it| it.epoch.0 != broker_epoch) {
         return it.count("answer of an old broker epoch");
@@ -456,7 +456,7 @@ pub(super) fn rescue_of(it: &Decision<'_>, found: &Found<'_>) -> Option<Rescue> 
 
 /// Returns an event to count.
 fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue, leader: i32) -> &'static str {
-    law!(
+    invariant!(
         rescue.leader.broker == leader,
         "record: {rescue:?} elects {leader}"
     );
@@ -465,7 +465,7 @@ fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue, leader: i32) -> &'
     let logs = log(leader)
         .zip(log(choice))
         .filter(|_| wait.choices.contains(&choice));
-    law!(
+    invariant!(
         logs.is_some(),
         "choice: {rescue:?} in {:?}: {wait:?}",
         found.old
@@ -479,7 +479,7 @@ fn is_proven(found: &Found<'_>, wait: &Wait, rescue: &Rescue, leader: i32) -> &'
 /// An election that only a comparison can explain.
 pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: &State) {
     let (wait, leader, image) = (&it.doubts.waits[&found.key], new.leader, found.image);
-    let scene = || {
+    let scenario = || {
         let (name, old) = (found.topic.name(), &found.old);
         format!(
             "at offset {}, {name}-{} goes from {old:?} to {new:?}: {wait:?}",
@@ -488,7 +488,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
     };
     let can_lead = |id| found.may_lead(id) || found.held_directory(soft, id).is_some();
     let due = found.elected_alone(soft, leader, Election::Unclean).java;
-    law!(can_lead(leader) && *new == due, "record: {}", scene());
+    invariant!(can_lead(leader) && *new == due, "record: {}", scenario());
     let replicas = found.old.replicas.iter().copied();
     let replicas = replicas.filter(|id| model::broker(image, *id).is_some());
     let silent = replicas
@@ -497,7 +497,11 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
     let is_complete = silent.clone().next().is_none();
     let is_alone = replicas.clone().eq([leader]);
     let is_released = (is_complete || is_alone) && wait.on_hold.contains(&leader);
-    law!(is_released || !wait.choices.is_empty(), "hold: {}", scene());
+    invariant!(
+        is_released || !wait.choices.is_empty(),
+        "hold: {}",
+        scenario()
+    );
     let now = it.now.instant.0;
     let is_over = wait.earliest_end.is_some_and(|end| end <= now);
     let is_awaited = |id| {
@@ -514,13 +518,13 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
     let must_end = wait.must_end || claimants.any(|id| soft.is_unregistering(id));
     events.extend(must_end.then_some(ENDED_EARLY));
     let is_blind = !is_awaited(choice) || (is_released && is_alone) || must_end;
-    law!(
+    invariant!(
         is_over || is_blind || !silent.filter(|id| *id != choice).any(is_awaited),
         "not early: {}",
-        scene()
+        scenario()
     );
     if let Some(reason) = wait.reason_to_wait(it, found, choice) {
-        law!(must_end, "{reason}: {}", scene());
+        invariant!(must_end, "{reason}: {}", scenario());
     }
     events.push(endings_recorded::holds(it, found, wait, leader, choice));
     events.extend(
@@ -529,7 +533,7 @@ pub(super) fn holds(it: &mut Decision<'_>, soft: &Soft, found: &Found<'_>, new: 
             .map(|rescue| is_proven(found, wait, rescue, leader)),
     );
     let is_choice = is_released || (wait.choices.contains(&leader) && found.may_lead(leader));
-    law!(is_choice || rescue.is_some(), "choice: {}", scene());
+    invariant!(is_choice || rescue.is_some(), "choice: {}", scenario());
     let Some(own) = wait.answer(image, leader) else {
         if must_end {
             it.count(ENDED_EARLY);
@@ -593,7 +597,7 @@ pub(super) fn is_in_time(
             && let Some(since) = wait.since.filter(|_| !waits_for_all(image, settings))
         {
             wait.watch(found, doubts, settings, now);
-            law!(
+            invariant!(
                 now <= since.max(wait.rival_seen) + 2 * CHECK_MS,
                 "not in vain: at {now}, {key:?} still has {wait:?}"
             );
@@ -623,14 +627,14 @@ pub(super) fn is_in_time(
             end = until;
             excuses.push(backlogs::EXCUSED);
         }
-        law!(
+        invariant!(
             end.is_none_or(|end| now <= end)
                 && wait.requested_end.is_none_or(|it| now <= it + CHECK_MS),
             "not late: at {now}, {key:?} still has {wait:?}"
         );
     }
     for (ticket, end) in &doubts.requests {
-        law!(
+        invariant!(
             now <= end + CHECK_MS,
             "not late: at {now}, {ticket:?} has no reply since {end}"
         );

@@ -2,11 +2,11 @@
 //! the records and the reply.
 //!
 //! A [`Ledger`] notes which offsets each call of a controller has filled. Once they are committed,
-//! it passes the decisions to the laws of this folder, in their order. Decisions that are never
-//! committed are not checked.
+//! it passes the decisions to the invariants of this folder, in their order. Decisions that are
+//! never committed are not checked.
 //!
 //! With a small [`Settings::changes_per_step`], a decision may leave partitions to later steps. The
-//! laws then check each change by itself, and what must hold after the last step.
+//! invariants then check each change by itself, and what must hold after the last step.
 
 mod background_work;
 pub(crate) mod backlogs;
@@ -41,7 +41,7 @@ use decision::{Decision, Outcome, Soft, Verdict, code_of, first};
 use isr_slices::SlicedRequests;
 use isrs_altered::Slice;
 use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
-use kraftd_core::controller::safeguards::CrashSignal;
+use kraftd_core::controller::protections::CrashSignal;
 use kraftd_core::controller::{Reply, Request, Settings};
 use kraftd_core::types::log_end::LogQuery;
 use kraftd_core::types::{ApiError, Epoch, ErrorCode, NodeId, Now, Offset, Ticket};
@@ -80,9 +80,9 @@ struct Entry {
     held_reply: Option<Result<Reply, ApiError>>,
 }
 
-/// What the laws need beside the ledger.
+/// What the invariants need beside the ledger.
 pub(crate) struct Context<'a> {
-    pub log: &'a images_equal::Law,
+    pub log: &'a images_equal::Invariant,
     pub settings: &'a Settings,
     pub has_guard: bool,
     pub counts: &'a mut Counts,
@@ -295,7 +295,7 @@ impl Ledger {
                 claims_kept::holds(it, &request);
                 if !check_request(it, soft, (version, &request), outcome) {
                     let waits = logs_compared::requested(it, ticket, &request);
-                    law!(
+                    invariant!(
                         waits || !it.is_whole(),
                         "{request:?} is not finished in one step"
                     );
@@ -347,7 +347,7 @@ fn check_request(
             return brokers_registered::removal(it, request.broker_id.0, outcome);
         }
         Request::ElectLeaders(request) => return elections_requested::holds(it, request, outcome),
-        _ => law!(outcome.is_some(), "no reply after the commit: {request:?}"),
+        _ => invariant!(outcome.is_some(), "no reply after the commit: {request:?}"),
     }
     let reply = outcome.and_then(|it| it.as_ref().ok());
     let sender = match request {

@@ -1,4 +1,4 @@
-//! Brokers and partitions as the laws see them. They read only stored values from an image.
+//! Brokers and partitions as the invariants see them. They read only stored values from an image.
 
 use kraftd_core::image::{Broker, ConfigResource, FoundPartition, Image, Partition, TopicRef};
 use kraftd_core::records::PartitionChangeRecord;
@@ -6,7 +6,7 @@ use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::ids::{DIR_LOST, DIR_MIGRATING, DIR_UNASSIGNED};
 use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
-use crate::laws::only_sick_listed::listed;
+use crate::invariants::only_sick_listed::listed;
 
 pub(super) const NO_LEADER: i32 = -1;
 pub(super) const MIN_ISR: &str = "min.insync.replicas";

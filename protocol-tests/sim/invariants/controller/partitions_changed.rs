@@ -273,7 +273,7 @@ impl Plan {
                 .iter()
                 .position(|due| due.0 == found.key && due.1.accept(it, &found, &new, true));
             let others = self.0.iter().filter(|it| it.0 == found.key);
-            law!(
+            invariant!(
                 due.is_some(),
                 "at offset {}, {:?} of {} goes from {:?} to {new:?} instead of {:?}",
                 it.begin,
@@ -288,7 +288,7 @@ impl Plan {
             let found = Found::new(it.before, it.before.topic_by_id(key.0), key.1);
             !found.is_some_and(|found| due.accept(it, &found, &found.old, is_complete))
         });
-        law!(
+        invariant!(
             self.0.is_empty() || !is_complete,
             "at offset {}, changes are left out: {self:?}",
             it.begin

@@ -29,7 +29,7 @@ pub(super) fn of_request(it: &mut Decision<'_>, request: &Request, outcome: Outc
         Request::BrokerRegistration(_) if !it.is_whole() => return,
         _ => false,
     };
-    law!(
+    invariant!(
         it.records.is_empty() || !(writes_nothing || code_of(outcome) != 0),
         "{request:?} with {outcome:?} writes {:?}",
         it.records
@@ -45,7 +45,7 @@ pub(super) fn of_request(it: &mut Decision<'_>, request: &Request, outcome: Outc
                 own => it.topic_id.is_nil() && own == name,
             })
         };
-        law!(
+        invariant!(
             it.before.topic_count() == it.after.topic_count() + deleted.len()
                 && deleted.iter().all(|it| is_named(it.topic_id, &it.name)),
             "{request:?} gets {reply:?}, and writes {:?}",
@@ -59,7 +59,7 @@ pub(super) fn of_request(it: &mut Decision<'_>, request: &Request, outcome: Outc
             .controllers()
             .contains_key(&NodeId(request.controller_id));
         let code = ErrorCode::of(code_of(outcome));
-        law!(is_known || code != ErrorCode::None, "{request:?} succeeds");
+        invariant!(is_known || code != ErrorCode::None, "{request:?} succeeds");
     }
 }
 
@@ -76,10 +76,10 @@ fn removes_settings_last(decision: &mut Decision<'_>, topics: usize) {
     for record in records.skip(topics) {
         let is_due = matches!(record, Record::Config(set)
             if set.value.is_none() && due.remove(&(&*set.resource_name, &*set.name)));
-        law!(is_due, "{record:?} follows the removals of {topics} topics");
+        invariant!(is_due, "{record:?} follows the removals of {topics} topics");
         decision.count("setting of a deleted topic removed");
     }
-    law!(due.is_empty(), "a deletion leaves {due:?} to the brokers");
+    invariant!(due.is_empty(), "a deletion leaves {due:?} to the brokers");
 }
 
 /// The levels of `metadata.version` at which the versions of a record begin.
@@ -102,7 +102,7 @@ pub(super) fn holds(it: &mut Decision<'_>) {
     for written in it.records {
         let levels = levels(&written.record);
         let version = levels.iter().rposition(|first| *first <= level);
-        law!(
+        invariant!(
             levels.is_empty() || version == Some(written.version as usize),
             "{written:?} at level {level}"
         );
@@ -120,11 +120,11 @@ pub(super) fn holds(it: &mut Decision<'_>) {
                 let name = if is_topic { &config.resource_name } else { "" };
                 let clears =
                     |it: &Record| matches!(it, Record::ClearElr(it) if it.topic_name == name);
-                law!(it.records().any(clears), "{config:?} clears no ELR");
+                invariant!(it.records().any(clears), "{config:?} clears no ELR");
                 is_about_min_isr = true;
             }
             Record::FeatureLevel(_) => is_about_min_isr = true,
-            Record::ClearElr(record) => law!(is_about_min_isr, "{record:?} has no cause"),
+            Record::ClearElr(record) => invariant!(is_about_min_isr, "{record:?} has no cause"),
             _ => {}
         }
     }
@@ -135,7 +135,7 @@ pub(super) fn holds(it: &mut Decision<'_>) {
                 .filter(|it| it.1.get(MIN_ISR).is_some())
                 .map(|it| it.0),
         );
-        law!(
+        invariant!(
             names == [""],
             "with ELR, the brokers {names:?} have {MIN_ISR}"
         );

@@ -68,7 +68,7 @@ impl Wanted {
             let chosen = Vec::from_iter(replicas.iter().filter_map(find).copied());
             let mut skipped = usable.iter().filter(|it| !replicas.contains(&it.id.0));
             let is_replaced = |it: &Broker| chosen.iter().any(|by| by.fenced && by.rack == it.rack);
-            law!(
+            invariant!(
                 (replicas.len(), chosen.len()) == (self.factor, self.factor)
                     && !has_duplicate(replicas)
                     && !chosen[0].fenced
@@ -84,13 +84,13 @@ impl Wanted {
             _ => 1,
         };
         let leaders = Vec::from_iter(placed.iter().take(turns).map(|it| it[0]));
-        law!(!has_duplicate(&leaders), "{placed:?} among {usable:?}");
+        invariant!(!has_duplicate(&leaders), "{placed:?} among {usable:?}");
     }
 
     fn check_partitions(&self, it: &mut Decision<'_>, soft: &Soft, name: &str) {
         let (topic, mut placed) = (it.after.topic_by_name(name), Vec::new());
         let count = topic.map(|it| it.partition_count());
-        law!(
+        invariant!(
             count == Some(self.from + self.count),
             "{name} has {count:?}"
         );
@@ -117,14 +117,14 @@ impl Wanted {
                 is_recovering: false,
             };
             let new = &found.old;
-            law!(
+            invariant!(
                 *new == due && found.partition_epoch == 0,
                 "{new:?} instead of {due:?}"
             );
             placed.push(replicas);
         }
         match &self.manual {
-            Some(manual) => law!(placed == *manual, "{placed:?} instead of {manual:?}"),
+            Some(manual) => invariant!(placed == *manual, "{placed:?} instead of {manual:?}"),
             None if soft.shutdowns.values().any(Option::is_none) => {}
             None => {
                 self.check_placement(&usable(it.before, soft), &placed);
@@ -157,7 +157,7 @@ fn check(
         Ok(wanted) if code == 0 && writes => wanted.check_partitions(it, soft, name),
         _ => {
             let size = |image: &Image| Some(image.topic_by_name(name)?.partition_count());
-            law!(size(it.before) == size(it.after), "{name} changes");
+            invariant!(size(it.before) == size(it.after), "{name} changes");
         }
     }
 }
@@ -226,7 +226,7 @@ pub(super) fn topics(
         {
             let last = topic.configs.iter().rfind(|it| it.name == config.name);
             let value = stored.and_then(|it| it.get(&config.name));
-            law!(
+            invariant!(
                 value == last.and_then(|it| it.value.as_deref()),
                 "{topic:?}: {stored:?}"
             );

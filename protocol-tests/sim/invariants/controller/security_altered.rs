@@ -60,7 +60,7 @@ fn credentials(it: &Decision<'_>, request: &km::AlterUserScramCredentialsRequest
             });
         let is_applied =
             now.map(|it| (&it.salt, it.iterations)) == new.map(|it| (&it.salt, it.iterations));
-        law!(
+        invariant!(
             if is_valid { is_applied } else { now == old },
             "{key:?} goes from {old:?} to {now:?}: {request:?}"
         );
@@ -76,7 +76,7 @@ fn token(it: &Decision<'_>, request: &Request, ms: i64) {
             Record::DelegationToken(new) => new,
             Record::RemoveDelegationToken(_) => {
                 let is_expiry = matches!(request, Request::ExpireDelegationToken(_));
-                return law!(is_expiry && ms < 0, "{request:?} removes a token");
+                return invariant!(is_expiry && ms < 0, "{request:?} removes a token");
             }
             _ => continue,
         };
@@ -88,7 +88,7 @@ fn token(it: &Decision<'_>, request: &Request, ms: i64) {
             (_, Some(old)) => (old.max_expires_at.0, now.saturating_add(ms)),
             (_, None) => (within(limits.max_lifetime_ms), now + limits.expiry_time_ms),
         };
-        law!(
+        invariant!(
             (new.max_timestamp, new.expiration_timestamp) == (last, last.min(wanted))
                 && old.is_none_or(|old| old.expires_at.0 >= now && old.owner == new.owner),
             "at {now}, {request:?} turns {old:?} into {new:?}"
@@ -100,7 +100,7 @@ pub(super) fn holds(it: &mut Decision<'_>, request: &Request, reply: &Reply) {
     match (request, reply) {
         (Request::CreateAcls(_), _) => {
             let all = Vec::from_iter(it.after.acls().in_order());
-            law!(
+            invariant!(
                 all.len() == it.after.acls().by_id().len()
                     && all.windows(2).all(|it| it[0] != it[1]),
                 "an entry exists twice after {request:?}"
@@ -110,7 +110,7 @@ pub(super) fn holds(it: &mut Decision<'_>, request: &Request, reply: &Reply) {
             let results = request.filters.iter().zip(&reply.filter_results);
             let valid = Vec::from_iter(results.filter(|it| it.1.error_code == 0).map(|it| it.0));
             for acl in it.before.acls().in_order() {
-                law!(
+                invariant!(
                     valid.iter().any(|it| matches(it, acl)) != it.after.acls().contains(acl),
                     "{acl:?} after {request:?}"
                 );

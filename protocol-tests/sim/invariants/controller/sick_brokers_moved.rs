@@ -17,7 +17,7 @@ use kraftd_core::records::ConfigRecord;
 use super::model::{self, Found, NO_LEADER, State, without};
 use super::partitions_changed::Election;
 use super::{Decision, Soft};
-use crate::laws::only_sick_listed::{Alibis, LISTED, listed, may_act};
+use crate::invariants::only_sick_listed::{Alibis, LISTED, listed, may_act};
 
 /// A new controller starts the backoff of each listed broker again.
 pub(super) fn activated(it: &Decision<'_>, soft: &mut Soft) {
@@ -41,17 +41,17 @@ pub(super) fn may_list(
 ) -> bool {
     let (old, new) = (listed(it.before), listed(it.after));
     for id in without(&new, &old) {
-        law!(
+        invariant!(
             may_act(it.before, it.settings),
             "{id} is listed by a report"
         );
-        law!(
+        invariant!(
             !alibis.not_hung.contains(&id) || !alibis.reachable.contains(&id),
             "{id} works, and is listed at offset {}",
             it.begin
         );
         let active = new.iter().filter(|id| model::is_active(it.before, **id));
-        law!(
+        invariant!(
             active.eq([&id]),
             "{new:?} are listed, but {id} is not the only active one"
         );
@@ -62,7 +62,7 @@ pub(super) fn may_list(
     for id in without(&old, &new) {
         let is_obsolete =
             !may_act(it.before, it.settings) || model::broker(it.before, id).is_none();
-        law!(
+        invariant!(
             is_obsolete || (model::is_active(it.before, id) && has_waited(it, soft, id)),
             "{id} leaves the list too early, at offset {}",
             it.begin
@@ -133,12 +133,12 @@ pub(super) fn cause(
                 it.leader() == new.leader && it.isr().contains(&old.leader) && !it.reassigning()
             });
             let count = led.iter().filter(|it| it.is_online(old.leader)).count();
-            law!(
+            invariant!(
                 count <= 1,
                 "{} is tried with {count} partitions",
                 new.leader
             );
-            law!(
+            invariant!(
                 has_waited(it, soft, new.leader) && !found.is_demoted(new.leader),
                 "{} is tried during its backoff or demotion, at offset {}",
                 new.leader,

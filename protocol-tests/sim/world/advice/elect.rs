@@ -16,7 +16,7 @@ use kraftd_diagnosis::remedies::Action;
 
 use crate::brokers::FIRST;
 use crate::clients::remedies;
-use crate::laws::advice_followed;
+use crate::invariants::advice_followed;
 use crate::shared::requests::SPARED;
 use crate::world::World;
 
@@ -28,7 +28,7 @@ struct Command<'a> {
 }
 
 impl Command<'_> {
-    /// The law judges a refusal.
+    /// The invariant judges a refusal.
     fn send(&mut self, request: (i16, Request)) -> Option<String> {
         self.world.send_remedy(self.action, &self.planned, request);
         None
@@ -37,7 +37,7 @@ impl Command<'_> {
 
 impl Admin for Command<'_> {
     fn read(&mut self) -> Result<Image, Failure> {
-        Ok(self.world.laws.images.newest().clone())
+        Ok(self.world.invariants.images.newest().clone())
     }
 
     fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {
@@ -126,7 +126,7 @@ impl World {
             ..Options::default()
         };
         let mut cases = self.with_subject(|world, subject| {
-            let image = world.laws.images.newest();
+            let image = world.invariants.images.newest();
             let offline = image
                 .partitions_without_leader()
                 .filter(|it| it.topic.name() == topic);
@@ -154,10 +154,13 @@ impl World {
         let leader = self.hosts[self.leader_now()].raft().expect("a leader");
         let appended_end = leader.log_end();
 
-        let (then, mut restored) = (self.laws.images.newest().clone(), RestoreResult::default());
+        let (then, mut restored) = (
+            self.invariants.images.newest().clone(),
+            RestoreResult::default(),
+        );
         execute(
             &mut Command {
-                planned: self.laws.images.newest().clone(),
+                planned: self.invariants.images.newest().clone(),
                 world: self,
                 action,
             },
@@ -167,7 +170,7 @@ impl World {
         )
         .expect("no request fails");
 
-        let images = &self.laws.images;
+        let images = &self.invariants.images;
         let decided = images.at(appended_end.min(images.end()));
         if let Some(event) = advice_followed::elected(&cases, &restored, decided) {
             self.count(event);

@@ -1,5 +1,5 @@
 //! An operator who breaks a healed cluster, asks kraftd, and does exactly what the first possible
-//! remedy says. `laws/advice_followed.rs` has the laws.
+//! remedy says. `invariants/advice_followed.rs` has the invariants.
 
 mod elect;
 mod remedies;
@@ -20,7 +20,7 @@ use super::World;
 use super::link::{Call, Caller};
 use crate::brokers::replica::Key;
 use crate::clients::admin;
-use crate::laws::{advice_followed, liveness};
+use crate::invariants::{advice_followed, liveness};
 
 impl World {
     pub(super) fn follow_advice(&mut self) {
@@ -42,19 +42,19 @@ impl World {
         }
         self.heal_cluster();
         for key in self.keys() {
-            self.laws.messages.take_losses(key);
+            self.invariants.messages.take_losses(key);
         }
         self.cause_troubles();
         self.end_problems();
         for key in self.keys() {
-            let (lost, is_erased) = self.laws.messages.take_losses(key);
+            let (lost, is_erased) = self.invariants.messages.take_losses(key);
             let risk = self
                 .operator
                 .risks
                 .get(&key)
                 .copied()
                 .unwrap_or(MayLose::Nothing);
-            advice_followed::no_harm(self.laws.images.newest(), key, lost, is_erased, risk);
+            advice_followed::no_harm(self.invariants.images.newest(), key, lost, is_erased, risk);
         }
         self.end_advice();
         self.change_and_undo();
@@ -75,7 +75,7 @@ impl World {
     }
 
     fn keys(&self) -> Vec<Key> {
-        let partitions = admin::partitions(self.laws.images.newest());
+        let partitions = admin::partitions(self.invariants.images.newest());
         partitions
             .map(|FoundPartition { topic, index, .. }| (topic.id(), index.0))
             .collect()
@@ -85,7 +85,7 @@ impl World {
     fn with_subject<T>(&mut self, look: impl FnOnce(&Self, Subject<'_>) -> T) -> T {
         self.until_leader("a leader for the operator", None);
         let status = self.status(self.leader_now());
-        let (image, mut counts) = (self.laws.images.newest(), Counts::default());
+        let (image, mut counts) = (self.invariants.images.newest(), Counts::default());
         counts.update(image, MinIsrDefaults::new(image, Some(1)));
         let subject = Subject {
             counts: &counts,
@@ -132,7 +132,7 @@ impl World {
         let Some(answer) = self.send_and_wait((version, request)) else {
             return;
         };
-        let now = self.laws.images.newest();
+        let now = self.invariants.images.newest();
         let has_changed = needed
             .iter()
             .any(|id| planned.broker(*id) != now.broker(*id));
@@ -143,7 +143,7 @@ impl World {
 
     /// Runs the commands of an action.
     fn command(&mut self, action: &Action) {
-        let planned = self.laws.images.newest().clone();
+        let planned = self.invariants.images.newest().clone();
         for request in crate::clients::remedies::requests(action, &planned) {
             self.send_remedy(action, &planned, request);
         }

@@ -10,7 +10,7 @@ use kraftd_diagnosis::{Check, Condition, Finding, Subject, diagnose};
 use crate::brokers::FIRST;
 use crate::brokers::broker::{Broker, Troubles};
 use crate::brokers::replica::Key;
-use crate::laws::advice_followed;
+use crate::invariants::advice_followed;
 use crate::shared::requests::SPARED;
 use crate::world::World;
 
@@ -151,7 +151,7 @@ impl World {
 
     /// "A broker is dead for good" in the guide, for partitions whose replicas are all lost.
     fn unregister_lost_brokers(&mut self) {
-        let image = self.laws.images.newest().clone();
+        let image = self.invariants.images.newest().clone();
         let mut ids = BTreeSet::new();
         for found in image.partitions_without_leader() {
             let (key, replicas) = ((found.topic.id(), found.index.0), found.state.replicas());

@@ -12,7 +12,7 @@ use kraftd_diagnosis::stop::{Evidence, LivenessProof, Nodes, Question, Reply};
 use crate::brokers::replica::incarnation;
 use crate::chance::{any, pick};
 use crate::clients::admin::{self, MIN_ISR};
-use crate::laws::advice_followed;
+use crate::invariants::advice_followed;
 use crate::world::World;
 
 /// `min.insync.replicas` in the brokers' files, for a topic without a value during the question.
@@ -20,7 +20,7 @@ const IN_FILES: usize = 2;
 
 impl World {
     pub(super) fn stop_after_a_crash(&mut self) {
-        let (rng, image) = (&mut self.operator.rng, self.laws.images.newest());
+        let (rng, image) = (&mut self.operator.rng, self.invariants.images.newest());
         let mut order = Vec::from_iter(0..self.brokers.len());
         rng.shuffle(&mut order);
         let has_default = image
@@ -33,22 +33,22 @@ impl World {
                 topic.config()?.get(MIN_ISR)?.to_owned(),
             ))
         });
-        let (stated, scene) = (pick(rng, &[None, Some(IN_FILES)]), rng.below(4));
+        let (stated, scenario) = (pick(rng, &[None, Some(IN_FILES)]), rng.below(4));
         if let Some((topic, _)) = bare.clone() {
             self.command(&Action::DeleteConfigs(topic, vec![MIN_ISR.into()]));
         }
         let crashed = &self.brokers[order[1]];
-        let dead = (scene > 0).then(|| (crashed.id, incarnation(crashed.id, crashed.life)));
+        let dead = (scenario > 0).then(|| (crashed.id, incarnation(crashed.id, crashed.life)));
         if dead.is_some() {
             self.stop_broker(order[1], -1);
         }
-        if scene == 1 {
+        if scenario == 1 {
             self.start_broker(order[1]);
         }
         let id = self.brokers[order[0]].id;
         if self.can_stop(id, stated) {
             self.count("yes for the operator");
-            let image = self.laws.images.newest();
+            let image = self.invariants.images.newest();
             let dead = dead.filter(|(id, own)| {
                 image
                     .broker(NodeId(*id))
@@ -94,7 +94,7 @@ impl World {
             lists_all: false,
         };
         let answer = question.answer(Evidence {
-            image: self.laws.images.newest(),
+            image: self.invariants.images.newest(),
             offset: Offset::ZERO,
             facts: &ClusterFacts {
                 quorum,

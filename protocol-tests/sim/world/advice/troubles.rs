@@ -57,7 +57,7 @@ impl World {
     }
 
     fn cause(&mut self, at: usize, trouble: Trouble) {
-        let mut partitions = admin::partitions(self.laws.images.newest());
+        let mut partitions = admin::partitions(self.invariants.images.newest());
         let is_spare = partitions.all(|it| it.state.replicas().len() < self.brokers.len())
             && !self.brokers.iter().any(|it| it.troubles.is_retired);
         drop(partitions);
@@ -79,7 +79,7 @@ impl World {
                 (troubles.stays_down, troubles.is_retired) =
                     (true, trouble == Trouble::Retired && is_spare);
                 self.stop_broker(at, -1);
-                self.brokers[at].lose_disks(&mut self.operator.rng, &mut self.laws.messages);
+                self.brokers[at].lose_disks(&mut self.operator.rng, &mut self.invariants.messages);
             }
             Trouble::DirectoryFailed => self.fail_directory(at),
             Trouble::SlowRecovery => {
@@ -113,7 +113,7 @@ impl World {
             )
         });
         let files = Vec::from_iter(files);
-        if !broker.lose_directory(&mut self.laws.messages) {
+        if !broker.lose_directory(&mut self.invariants.messages) {
             return;
         }
         match self.operator.rng.below(2) {
@@ -125,7 +125,7 @@ impl World {
     /// A throttle that was never removed, and a restart.
     fn throttle(&mut self, at: usize) {
         let topics = self
-            .laws
+            .invariants
             .images
             .newest()
             .topics()

@@ -10,7 +10,7 @@ use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 
 use crate::chance::pick;
 use crate::clients::remedies;
-use crate::laws::advice_followed::{self, Values};
+use crate::invariants::advice_followed::{self, Values};
 use crate::world::World;
 
 const TOPICS: [&str; 2] = ["undo-a", "undo-b"];
@@ -94,7 +94,7 @@ impl World {
         for _ in 0..count {
             let topic = pick(&mut self.operator.rng, &TOPICS);
             let requests = match draw(&mut self.operator.rng, topic) {
-                Some(action) => remedies::requests(&action, self.laws.images.newest()),
+                Some(action) => remedies::requests(&action, self.invariants.images.newest()),
                 None => vec![remedies::delete(topic)],
             };
             requests
@@ -105,14 +105,17 @@ impl World {
 
     pub(super) fn change_and_undo(&mut self) {
         self.change_at_random(8);
-        let (old, end) = (self.laws.images.newest().clone(), self.laws.images.end());
+        let (old, end) = (
+            self.invariants.images.newest().clone(),
+            self.invariants.images.end(),
+        );
         let feed = Feed::new(old.clone(), end, end, false);
         self.operator.feed = Some((feed, Vec::new()));
         self.change_at_random(14);
         let (_, mut events) = self.operator.feed.take().expect("set above");
         // The numbered writes go on.
         events.retain(|it| !matches!(&it.change, Change::Quota(_, key, _) if key != QUOTA));
-        let newest = self.laws.images.newest().clone();
+        let newest = self.invariants.images.newest().clone();
         // An undo deletes no topic, and says so.
         let id = |image: &Image, name| image.topic_by_name(name).map(|it| it.id());
         let is_new =
@@ -130,10 +133,10 @@ impl World {
             for remedy in &step.remedies {
                 self.count("command of an undo");
                 self.command(&remedy.action);
-                let now = values(self.laws.images.newest(), &created);
+                let now = values(self.invariants.images.newest(), &created);
                 advice_followed::no_third_value(&now, ends.each_ref());
             }
         }
-        advice_followed::undone(&values(self.laws.images.newest(), &created), &ends[0]);
+        advice_followed::undone(&values(self.invariants.images.newest(), &created), &ends[0]);
     }
 }

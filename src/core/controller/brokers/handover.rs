@@ -37,7 +37,7 @@ use super::sessions::Sessions;
 use crate::controller::partitions::leaders::{
     self, BrokerChange, PARTITION_CHECKS_PER_STEP_MAX, registration_change,
 };
-use crate::controller::safeguards::DecisionDraft;
+use crate::controller::protections::DecisionDraft;
 use crate::controller::{Request, View};
 use crate::image::{Broker, Image, ScanPosition};
 use crate::records::{Record, VersionedRecord};

@@ -10,8 +10,8 @@ use super::register_broker::check_epoch;
 use super::sessions::BrokerState;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::{
-    HeartbeatOutcome, SafeguardPolicy, ShutdownDecision, UnfenceDecision,
+use crate::controller::protections::{
+    HeartbeatOutcome, ProtectionPolicy, ShutdownDecision, UnfenceDecision,
 };
 use crate::controller::{Decision, Reply, Request, SoftState, View};
 use crate::image::Broker;
@@ -101,7 +101,7 @@ pub(in crate::controller) fn decide(
     let registration_offset = view.image.registered_at(id);
     let is_caught_up = registration_offset.is_some_and(|offset| metadata_offset >= offset.0);
     let current = current_state(soft, broker);
-    let unfence_decision = soft.safeguards.decide_heartbeat(view, broker, &request);
+    let unfence_decision = soft.protections.decide_heartbeat(view, broker, &request);
     let may_unfence = unfence_decision == UnfenceDecision::Allow;
     let is_ready = is_caught_up && may_unfence;
     let mut next = next_state(view, soft, broker, current, is_ready, &request);
@@ -111,10 +111,10 @@ pub(in crate::controller) fn decide(
 
     // The shutdown guard recognizes a stopping broker by its controlled-shutdown record. A broker
     // that leads no partition goes straight to `ShutdownNow`, so that record is added here.
-    let mut records = soft.safeguards.draft(view);
+    let mut records = soft.protections.draft(view);
     if next == ControlState::ShutdownNow
         && broker.is_active()
-        && SafeguardPolicy::of(view).shutdown_guard_ms() > 0
+        && ProtectionPolicy::of(view).shutdown_guard_ms() > 0
     {
         records.push(shutdown_record(broker));
     }
@@ -149,7 +149,7 @@ pub(in crate::controller) fn decide(
         is_starting: next == ControlState::Fenced && may_unfence && !request.want_shut_down,
         is_newly_unfenced: (current, next) == (ControlState::Fenced, ControlState::Unfenced),
     };
-    soft.safeguards.on_heartbeat_decided(view, broker, outcome);
+    soft.protections.on_heartbeat_decided(view, broker, outcome);
 
     if metadata_version(view.image).directory_assignment() {
         let offline_directories = &request.offline_log_dirs;
@@ -178,7 +178,7 @@ pub(in crate::controller) fn decide(
         .with_is_fenced(next.is_fenced())
         .with_should_shut_down(next == ControlState::ShutdownNow);
     Ok(Decision::non_atomic(
-        soft.safeguards.finish(view, records),
+        soft.protections.finish(view, records),
         Reply::BrokerHeartbeat(reply),
     ))
 }
@@ -206,7 +206,7 @@ pub(in crate::controller) fn renew_session(
         soft.brokers
             .record_reported_state(id, broker.fenced, offset);
         soft.handovers.cancel_fencing(id);
-        soft.safeguards
+        soft.protections
             .on_heartbeat_rejected(view, broker, &request.offline_log_dirs);
     }
 }
@@ -222,7 +222,7 @@ fn current_state(soft: &SoftState, broker: &Broker) -> ControlState {
 }
 
 /// The state to which a heartbeat moves the broker. `is_ready` says whether the broker has caught
-/// up with the metadata log and the safeguards allow its unfencing.
+/// up with the metadata log and the protections allow its unfencing.
 fn next_state(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -256,7 +256,8 @@ fn next_state(
                 // An earlier controller may have granted the shutdown already.
                 let is_new_shutdown = !broker.in_controlled_shutdown;
                 let decision = if is_new_shutdown {
-                    soft.safeguards.decide_shutdown(view, &soft.brokers, broker)
+                    soft.protections
+                        .decide_shutdown(view, &soft.brokers, broker)
                 } else {
                     ShutdownDecision::Proceed
                 };

@@ -1,5 +1,6 @@
 //! Brokers and controllers: registration, heartbeats, fencing and shutdown.
 
+pub mod crash_signals;
 pub(super) mod handover;
 pub(super) mod heartbeat;
 pub mod late_brokers;
@@ -9,7 +10,6 @@ pub mod register_controller;
 mod registration;
 pub(super) mod rejection_log;
 pub(crate) mod sessions;
-pub mod signs;
 #[cfg(test)]
 mod tests;
 pub(super) mod unregister;

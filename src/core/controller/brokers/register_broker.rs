@@ -42,7 +42,7 @@ pub(in crate::controller) fn decide(
         if let (ErrorCode::DuplicateBrokerRegistration, Some(broker)) =
             (error.code, registered_broker)
         {
-            let second_processes = &mut soft.safeguards.second_processes;
+            let second_processes = &mut soft.protections.second_processes;
             second_processes.on_duplicate_registration(view, broker, address);
         }
     })
@@ -55,7 +55,7 @@ impl PendingRegistration {
 }
 
 /// Runs one step of a broker's registration. A rejection is logged, and a duplicate registration is
-/// also reported to the sessions and the safeguards.
+/// also reported to the sessions and the protections.
 pub(in crate::controller) fn step(
     view: &View<'_>,
     soft: &mut SoftState,
@@ -68,7 +68,7 @@ pub(in crate::controller) fn step(
         if error.code == ErrorCode::DuplicateBrokerRegistration {
             soft.brokers.mark_possibly_crashed(id);
             // The new process counts as starting while it waits for the old session to expire.
-            soft.safeguards.comparisons.on_broker_starting(view, id);
+            soft.protections.comparisons.on_broker_starting(view, id);
         }
         if let Some(line) =
             soft.rejected_registrations
@@ -104,7 +104,7 @@ fn register(
     let mut record = registration_record(view, request)?;
     check_features(view, request)?;
 
-    let mut records = soft.safeguards.draft(view);
+    let mut records = soft.protections.draft(view);
     if let Some(registered_broker) = same_incarnation_broker {
         // The running process repeats or updates its registration, so it keeps its epoch and state.
         record.fenced = registered_broker.fenced;
@@ -116,7 +116,7 @@ fn register(
         let was_clean_shutdown = pending.version >= 3
             && registered_broker
                 .is_some_and(|broker| broker.epoch.0 == request.previous_broker_epoch);
-        records.extend(soft.safeguards.prepare_registration(
+        records.extend(soft.protections.prepare_registration(
             view,
             &soft.brokers,
             id,
@@ -124,7 +124,7 @@ fn register(
             &request.log_dirs,
         ));
 
-        // The safeguards' records may have reached the limit for one step. The removal from the
+        // The protections' records may have reached the limit for one step. The removal from the
         // ISRs then waits for the next step.
         let from = pending.position;
         let next_position = if records.len() < view.settings.changes_per_step {
@@ -135,7 +135,7 @@ fn register(
         if let Some(position) = next_position {
             pending.position = position;
             let reply = Reply::BrokerRegistration(BrokerRegistrationResponse::default());
-            let records = soft.safeguards.finish(view, records);
+            let records = soft.protections.finish(view, records);
             let remaining = RemainingWork::Register(Box::new(pending));
             return Ok(Decision::unfinished(records, reply, remaining));
         }
@@ -143,7 +143,7 @@ fn register(
     }
 
     soft.brokers.register(id);
-    soft.safeguards.directory_assignments.schedule_check_now();
+    soft.protections.directory_assignments.schedule_check_now();
     let epoch = record.broker_epoch;
     tracing::info!("Broker {id} registered with epoch {epoch}");
 
@@ -151,7 +151,7 @@ fn register(
     records.push(Record::RegisterBroker(record).at(version));
     let reply = BrokerRegistrationResponse::default().with_broker_epoch(epoch);
     Ok(Decision::non_atomic(
-        soft.safeguards.finish(view, records),
+        soft.protections.finish(view, records),
         Reply::BrokerRegistration(reply),
     ))
 }

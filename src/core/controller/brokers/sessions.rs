@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::late_brokers::LateBrokers;
 use crate::controller::View;
-use crate::controller::safeguards::HeldBrokers;
+use crate::controller::protections::HeldBrokers;
 use crate::image::{Broker, Image};
 use crate::types::{BrokerEpoch, Instant, NodeId, Offset};
 

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
 
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::DecisionDraft;
+use crate::controller::protections::DecisionDraft;
 use crate::controller::unfinished::{PendingUnregistration, RemainingWork, UnregistrationPhase};
 use crate::controller::{
     Decision, RECORDS_PER_OPERATION_MAX, Reply, SoftState, View, invalid_request, too_large_error,
@@ -29,12 +29,12 @@ pub(in crate::controller) fn broker(
 ) -> Result<Decision, ApiError> {
     let id = NodeId(request.broker_id.0);
     let broker = registered_broker(view, id)?;
-    let mut records = soft.safeguards.draft(view);
+    let mut records = soft.protections.draft(view);
 
     // If elections of this broker wait for a log comparison, they must be written before it leaves
     // its partitions. That takes further steps, so no partition is changed here.
     let start_position = ScanPosition::default();
-    let next_position = if soft.safeguards.has_pending_claims(view, id) {
+    let next_position = if soft.protections.has_pending_claims(view, id) {
         Some(start_position)
     } else {
         leaders::leave_all_partitions(view, id, start_position, &mut records)
@@ -68,7 +68,7 @@ pub(in crate::controller) fn step(
         return Ok(Decision::reply_only(success_reply()));
     }
 
-    let mut records = soft.safeguards.draft(view);
+    let mut records = soft.protections.draft(view);
     let (position, next_phase) = match pending.phase {
         UnregistrationPhase::CountChanges(change_count) => {
             let position = leaders::leave_all_partitions(view, id, pending.position, &mut records);
@@ -79,15 +79,16 @@ pub(in crate::controller) fn step(
             }
             pending.phase = UnregistrationPhase::CountChanges(change_count);
 
-            if position.is_none() && soft.safeguards.has_pending_claims(view, id) {
+            if position.is_none() && soft.protections.has_pending_claims(view, id) {
                 (position, UnregistrationPhase::RunDeferredElections)
             } else {
                 (position, UnregistrationPhase::LeavePartitions)
             }
         }
         UnregistrationPhase::RunDeferredElections => {
-            let safeguards = &mut soft.safeguards;
-            let position = safeguards.end_waits_of_broker(view, id, pending.position, &mut records);
+            let protections = &mut soft.protections;
+            let position =
+                protections.end_waits_of_broker(view, id, pending.position, &mut records);
             (position, UnregistrationPhase::LeavePartitions)
         }
         UnregistrationPhase::LeavePartitions => {
@@ -106,7 +107,7 @@ pub(in crate::controller) fn step(
         pending.phase = next_phase;
     }
     pending.position = position.unwrap_or_default();
-    let records = soft.safeguards.finish(view, records);
+    let records = soft.protections.finish(view, records);
     let remaining = RemainingWork::Unregister(pending);
     Ok(Decision::unfinished(records, success_reply(), remaining))
 }
@@ -127,7 +128,7 @@ fn remove_registration(
     tracing::info!("Unregistered broker {id}");
 
     soft.brokers.remove(id);
-    Decision::non_atomic(soft.safeguards.finish(view, records), success_reply())
+    Decision::non_atomic(soft.protections.finish(view, records), success_reply())
 }
 
 fn success_reply() -> Reply {

@@ -7,7 +7,7 @@ use indexmap::IndexMap;
 
 use super::dynamic::{Level, why_ignored};
 use super::{client_metrics, group, places, releases, topic};
-use crate::controller::safeguards::is_true;
+use crate::controller::protections::is_true;
 use crate::controller::security::authorize::{Operation, Resource, authorization_error};
 use crate::controller::topics::protection::is_internal;
 use crate::controller::topics::topic_names;
@@ -82,7 +82,7 @@ pub(super) fn alter_each_resource<'a, C: 'a>(
             Some(configs) => check_permission(view, context, kind, name).and_then(|()| {
                 let name = name.to_owned();
                 let new_records = build_records(&ConfigResource { kind, name }, configs)?;
-                soft.safeguards
+                soft.protections
                     .check_opt_out(view, &soft.brokers, &new_records)?;
                 Ok(new_records)
             }),

@@ -26,7 +26,7 @@ use super::partition_change::{NO_LEADER_CHANGE, PartitionChangeBuilder, RECOVERE
 use super::partition_of;
 use super::rules::ElectionRules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::{DecisionDraft, IsrDecision, SafeguardPolicy, Safeguards};
+use crate::controller::protections::{DecisionDraft, IsrDecision, ProtectionPolicy, Protections};
 use crate::controller::unfinished::{PendingAlterPartition, RemainingWork};
 use crate::controller::{Decision, Reply, SoftState, View};
 use crate::image::{Partition, TopicRef};
@@ -79,20 +79,20 @@ pub(in crate::controller) fn step(
 ) -> Decision {
     let mut changes = IsrChanges {
         view,
-        records: soft.safeguards.draft(view),
-        safeguards: &mut soft.safeguards,
+        records: soft.protections.draft(view),
+        protections: &mut soft.protections,
         sender: pending.sender,
         is_sender_stale: check_epoch(view, pending.sender, pending.epoch).is_err(),
         version: pending.version,
-        rules: ElectionRules::new(SafeguardPolicy::of(view)),
+        rules: ElectionRules::new(ProtectionPolicy::of(view)),
         changed_partitions: BTreeSet::new(),
     };
     changes.decide_next_partitions(&mut pending);
 
     let draft = changes.records;
-    let sick_brokers = &mut soft.safeguards.sick_brokers;
+    let sick_brokers = &mut soft.protections.sick_brokers;
     sick_brokers.on_records_decided(view, &draft);
-    let records = soft.safeguards.finish(view, draft);
+    let records = soft.protections.finish(view, draft);
 
     if pending.partitions.len() + pending.topics.len() > 0 {
         return unfinished_decision(records, pending);
@@ -134,7 +134,7 @@ fn error_result(index: i32, code: ErrorCode) -> reply::PartitionData {
 /// Validates the ISR changes in one step of an AlterPartition request, and collects their records.
 struct IsrChanges<'a, 's> {
     view: &'a View<'a>,
-    safeguards: &'s mut Safeguards,
+    protections: &'s mut Protections,
     sender: NodeId,
     /// Whether the sender has registered again, or was unregistered, since the request's first
     /// step.
@@ -208,7 +208,7 @@ impl IsrChanges<'_, '_> {
         }
 
         let isr = requested_isr(&requested);
-        let sick_brokers = &mut self.safeguards.sick_brokers;
+        let sick_brokers = &mut self.protections.sick_brokers;
         let decision = sick_brokers.decide_isr_change(self.view, partition, &isr, config.min_isr);
         if decision == IsrDecision::RefuseForNow {
             // The leader keeps its ISR, and repeats the request at its next check.

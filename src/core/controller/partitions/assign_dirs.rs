@@ -1,5 +1,5 @@
 //! AssignReplicasToDirs (KIP-858): a broker with several log directories reports the directory of
-//! each replica. The safeguards refuse some reports: those about a replaced disk, and those from a
+//! each replica. The protections refuse some reports: those about a replaced disk, and those from a
 //! second process with the same broker id.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,8 +14,8 @@ use super::partition_change::{PartitionChangeBuilder, keep_directory};
 use super::partition_of;
 use super::rules::ElectionRules;
 use crate::controller::brokers::register_broker::check_epoch;
-use crate::controller::safeguards::{
-    DecisionDraft, DirectoryRefusal, ReplacedDiskRule, SafeguardPolicy, Safeguards,
+use crate::controller::protections::{
+    DecisionDraft, DirectoryRefusal, ProtectionPolicy, Protections, ReplacedDiskRule,
 };
 use crate::controller::{
     Decision, Reply, SoftState, View, check_batch_item_limit, check_item_limit,
@@ -29,7 +29,7 @@ use crate::types::{ApiError, BrokerEpoch, ErrorCode, NodeId, PartitionId, Uuid};
 ///
 /// # Errors
 /// UNSUPPORTED_VERSION below 3.7-IV2; STALE_BROKER_EPOCH; POLICY_VIOLATION if there are too many
-/// assignments. LEADER_NOT_AVAILABLE if the safeguards refuse all assignments. A broker backs off
+/// assignments. LEADER_NOT_AVAILABLE if the protections refuse all assignments. A broker backs off
 /// only after an error for the whole request. After errors for single partitions, it would retry
 /// and log each of them ten times a second.
 pub(in crate::controller) fn decide(
@@ -37,7 +37,7 @@ pub(in crate::controller) fn decide(
     soft: &mut SoftState,
     request: AssignReplicasToDirsRequest,
 ) -> Result<Decision, ApiError> {
-    let rules = ElectionRules::new(SafeguardPolicy::of(view));
+    let rules = ElectionRules::new(ProtectionPolicy::of(view));
     if !rules.metadata_version.directory_assignment() {
         return Err(ApiError::new(
             ErrorCode::UnsupportedVersion,
@@ -61,7 +61,7 @@ pub(in crate::controller) fn decide(
     // process does not have them.
     let mut foreign_directories =
         BTreeSet::from_iter(request.directories.iter().map(|directory| directory.id));
-    let second_processes = &soft.safeguards.second_processes;
+    let second_processes = &soft.protections.second_processes;
     foreign_directories.retain(|directory| {
         second_processes.is_foreign_directory(view, &soft.brokers, broker, *directory)
     });
@@ -74,7 +74,7 @@ pub(in crate::controller) fn decide(
         foreign_directories,
         replaced_disk_rule: ReplacedDiskRule::new(view, &soft.brokers),
         refusals: Vec::new(),
-        records: soft.safeguards.draft(view),
+        records: soft.protections.draft(view),
     };
 
     let mut directories = Vec::with_capacity(request.directories.len());
@@ -88,7 +88,7 @@ pub(in crate::controller) fn decide(
             for partition in &requested.partitions {
                 let index = PartitionId(partition.partition_index);
                 let error = directory_changes
-                    .assign(&mut soft.safeguards, topic, index, directory.id)
+                    .assign(&mut soft.protections, topic, index, directory.id)
                     .err();
                 partitions.push(
                     reply::PartitionData::default()
@@ -106,7 +106,7 @@ pub(in crate::controller) fn decide(
 
     let refusals = &directory_changes.refusals;
     if refusals.contains(&DirectoryRefusal::CouldErase) {
-        let assignments = &mut soft.safeguards.directory_assignments;
+        let assignments = &mut soft.protections.directory_assignments;
         assignments.on_replica_kept_offline(view, id);
     }
     let are_all_refused = assignment_count > 0 && refusals.len() == assignment_count;
@@ -117,7 +117,7 @@ pub(in crate::controller) fn decide(
 
     let reply = AssignReplicasToDirsResponse::default().with_directories(directories);
     Ok(Decision::non_atomic(
-        soft.safeguards.finish(view, records),
+        soft.protections.finish(view, records),
         Reply::AssignReplicasToDirs(reply),
     ))
 }
@@ -165,7 +165,7 @@ impl<'a> DirectoryChanges<'a> {
     /// topic and its min ISR, or `None` if the topic id is unknown.
     fn assign(
         &mut self,
-        safeguards: &mut Safeguards,
+        protections: &mut Protections,
         topic: Option<(TopicRef<'a>, usize)>,
         id: PartitionId,
         directory: Uuid,
@@ -185,7 +185,7 @@ impl<'a> DirectoryChanges<'a> {
             return Err(ErrorCode::LeaderNotAvailable);
         }
 
-        let refusal = safeguards.directory_assignments.decide_assignment(
+        let refusal = protections.directory_assignments.decide_assignment(
             &self.replaced_disk_rule,
             partition,
             self.broker,

@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::leaders::{ElectionType, LeaderElector};
 use super::partition_of;
-use crate::controller::safeguards::DecisionDraft;
+use crate::controller::protections::DecisionDraft;
 use crate::controller::topics::topic_names;
 use crate::controller::unfinished::{ElectionResults, PendingElectLeaders, RemainingWork};
 use crate::controller::{
@@ -71,7 +71,7 @@ pub(in crate::controller) fn decide(
     };
 
     let elector = LeaderElector::new(view, election_type);
-    let mut records = soft.safeguards.draft(view);
+    let mut records = soft.protections.draft(view);
     for requested_topic in topics {
         let topic = find_topic(view, &requested_topic.topic);
         let mut partition_results = Vec::with_capacity(requested_topic.partitions.len());
@@ -96,7 +96,7 @@ pub(in crate::controller) fn decide(
             .with_partition_result(partition_results);
         results.topics.push(topic_result);
     }
-    Ok(results.into_decision(soft.safeguards.finish(view, records)))
+    Ok(results.into_decision(soft.protections.finish(view, records)))
 }
 
 fn reply(results: Vec<ReplicaElectionResult>) -> Reply {
@@ -170,7 +170,7 @@ pub(in crate::controller) fn resume_after_comparison(
     soft: &mut SoftState,
     mut results: ElectionResults,
 ) -> Decision {
-    let records = soft.safeguards.conclude_requested_elections(
+    let records = soft.protections.conclude_requested_elections(
         view,
         &mut results,
         soft.handovers.has_tasks(),
@@ -276,7 +276,7 @@ pub(in crate::controller) fn step(
     let mut records = if is_counting {
         DecisionDraft::default()
     } else {
-        soft.safeguards.draft(view)
+        soft.protections.draft(view)
     };
 
     // The response lists every topic, so only the counting pass can skip partitions.
@@ -302,7 +302,7 @@ pub(in crate::controller) fn step(
                 && attempt_count < ELECTION_ATTEMPTS_PER_STEP_MAX
         },
     );
-    let mut records = soft.safeguards.finish(view, records);
+    let mut records = soft.protections.finish(view, records);
 
     if let Some(change_count) = pending.counted_changes {
         let change_count = change_count + records.len();

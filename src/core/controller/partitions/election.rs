@@ -1,4 +1,4 @@
-//! Kafka's rules for electing a partition's leader. The `safeguards` module has all cases in which
+//! Kafka's rules for electing a partition's leader. The `protections` module has all cases in which
 //! kraftd elects differently.
 
 /// The config that allows a replica outside of the ISR and the ELR to become leader.

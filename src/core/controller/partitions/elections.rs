@@ -8,7 +8,7 @@
 //! if that count is 0.
 
 use super::leaders::{ElectionType, LeaderElector};
-use crate::controller::safeguards::{DecisionDraft, Safeguards};
+use crate::controller::protections::{DecisionDraft, Protections};
 use crate::controller::{Settings, View};
 use crate::image::{Partition, ScanPosition};
 use crate::types::{Instant, counted};
@@ -65,7 +65,7 @@ impl ElectionRound {
     pub(in crate::controller) fn step(
         &mut self,
         view: &View<'_>,
-        safeguards: &mut Safeguards,
+        protections: &mut Protections,
         records: &mut DecisionDraft<'_>,
     ) {
         let is_preferred = self.kind == ElectionType::Preferred;
@@ -73,7 +73,7 @@ impl ElectionRound {
             && self.position == ScanPosition::default()
             && self.kind.needed_count(view.image) > 0
         {
-            safeguards.catch_up.update_catching_up_brokers(view);
+            protections.catch_up.update_catching_up_brokers(view);
         }
 
         // `leader.imbalance.election.max.per.run` limits only preferred elections. A round ends
@@ -84,7 +84,7 @@ impl ElectionRound {
         };
         let mut next_position = self.elect(
             view,
-            safeguards,
+            protections,
             changes_left.min(LEADER_CHANGES_PER_STEP_MAX),
             records,
         );
@@ -114,7 +114,7 @@ impl ElectionRound {
     fn elect(
         &self,
         view: &View<'_>,
-        safeguards: &Safeguards,
+        protections: &Protections,
         changes_max: usize,
         records: &mut DecisionDraft<'_>,
     ) -> Option<ScanPosition> {
@@ -130,7 +130,7 @@ impl ElectionRound {
             let preferred_replica = || rules.best_ranked_replica(partition.replicas(), |_| true);
             partition.leader() >= 0
                 && preferred_replica()
-                    .is_some_and(|id| safeguards.catch_up.is_catching_up(view, id))
+                    .is_some_and(|id| protections.catch_up.is_catching_up(view, id))
         };
         let is_candidate = |partition| {
             self.kind.is_needed(partition) && !elector.is_futile(partition) && !must_wait(partition)
@@ -269,7 +269,7 @@ mod tests {
             let mut records = DecisionDraft::default();
             world.rule(|view, soft| {
                 soft.unclean_elections
-                    .step(view, &mut soft.safeguards, &mut records)
+                    .step(view, &mut soft.protections, &mut records)
             });
             assert!(records.is_empty());
             assert_eq!(world.soft.unclean_elections.due().0, expected);

@@ -6,7 +6,7 @@ use super::partition_change::{NO_LEADER, PartitionChangeBuilder};
 use super::rules::ElectionRules;
 use crate::controller::configs::topic::cluster_min_isr;
 use crate::controller::configs::unclean::UncleanElections;
-use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
+use crate::controller::protections::{DecisionDraft, ProtectionPolicy};
 pub(in crate::controller) use crate::controller::settings::CHANGES_PER_STEP;
 use crate::controller::{View, levels};
 use crate::image::{FoundPartition, Image, Partition, ScanPosition, TopicRef};
@@ -79,7 +79,7 @@ struct PartitionUpdater<'a> {
 impl<'a> PartitionUpdater<'a> {
     fn new(view: &View<'a>, cause: BrokerChange) -> Self {
         Self {
-            rules: ElectionRules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(ProtectionPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             cause,
             last_topic_config: None,
@@ -183,7 +183,7 @@ pub(in crate::controller) struct LeaderElector<'a> {
 impl<'a> LeaderElector<'a> {
     pub(in crate::controller) fn new(view: &View<'a>, kind: ElectionType) -> Self {
         Self {
-            rules: ElectionRules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(ProtectionPolicy::of(view)),
             configs: ElectionConfigs::new(view),
             kind,
         }
@@ -242,7 +242,7 @@ pub(in crate::controller) struct ElectionConfigs {
 
 impl ElectionConfigs {
     pub(in crate::controller) fn new(view: &View<'_>) -> Self {
-        let policy = SafeguardPolicy::of(view);
+        let policy = ProtectionPolicy::of(view);
         Self {
             unclean_elections: policy.unclean_elections(),
             default_min_isr: cluster_min_isr(view.image, view.settings),

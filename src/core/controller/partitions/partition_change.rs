@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::election::{Election, ElectionBasis, LeaderChoice, ProposedPartition};
 use super::rules::ElectionRules;
-use crate::controller::safeguards::{ComparisonGate, DeferredElection, choose_leader};
+use crate::controller::protections::{ComparisonGate, DeferredElection, choose_leader};
 use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
 use crate::types::Uuid;

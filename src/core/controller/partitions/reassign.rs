@@ -21,7 +21,7 @@ use super::partition_change::PartitionChangeBuilder;
 use super::partition_of;
 use super::rules::ElectionRules;
 use crate::controller::levels::metadata_version;
-use crate::controller::safeguards::{PendingClaim, SafeguardPolicy};
+use crate::controller::protections::{PendingClaim, ProtectionPolicy};
 use crate::controller::topics::new_partitions::check_assignment;
 use crate::controller::topics::protection::PartitionLimits;
 use crate::controller::topics::topic_names;
@@ -58,7 +58,7 @@ pub(in crate::controller) fn decide(
 
     let deferred_elections = endangered_deferred_elections(view, soft, &request);
     let elections = soft
-        .safeguards
+        .protections
         .end_waits(view, &deferred_elections, item_count)?;
     if elections.is_empty() {
         return Ok(reassign(view, soft, request));
@@ -89,7 +89,7 @@ fn endangered_deferred_elections<'a>(
         return Vec::new();
     }
     let configs = ElectionConfigs::new(view);
-    let rules = ElectionRules::new(SafeguardPolicy::of(view));
+    let rules = ElectionRules::new(ProtectionPolicy::of(view));
     let allows_factor_change = request.allow_replication_factor_change;
     let mut partition_limits = PartitionLimits::new(view);
     let drained_brokers =
@@ -105,7 +105,7 @@ fn endangered_deferred_elections<'a>(
             let index = PartitionId(requested_partition.partition_index);
             let partition = view.image.partition(topic.id(), index);
             let Some(deferred_election) =
-                partition.and_then(|partition| soft.safeguards.pending_claim(view, partition))
+                partition.and_then(|partition| soft.protections.pending_claim(view, partition))
             else {
                 continue;
             };
@@ -134,10 +134,10 @@ fn reassign(
     request: AlterPartitionReassignmentsRequest,
 ) -> Decision {
     let allows_factor_change = request.allow_replication_factor_change;
-    let mut records = soft.safeguards.draft(view);
+    let mut records = soft.protections.draft(view);
     let mut changed_partitions = BTreeSet::new();
     let configs = ElectionConfigs::new(view);
-    let rules = ElectionRules::new(SafeguardPolicy::of(view));
+    let rules = ElectionRules::new(ProtectionPolicy::of(view));
     let mut partition_limits = PartitionLimits::new(view);
     let drained_brokers =
         partition_limits.drained_brokers(view, reassignment_targets(view, &request));
@@ -202,7 +202,7 @@ fn reassign(
         .with_allow_replication_factor_change(allows_factor_change)
         .with_responses(responses);
     let reply = Reply::AlterPartitionReassignments(response);
-    Decision::atomic(soft.safeguards.finish(view, records), reply)
+    Decision::atomic(soft.protections.finish(view, records), reply)
 }
 
 /// The current state and the target replicas of each partition that the request reassigns. Unknown

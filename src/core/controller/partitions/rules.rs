@@ -1,7 +1,7 @@
 //! The cluster-wide state on which the change of a partition depends.
 
 use crate::controller::levels;
-use crate::controller::safeguards::{BrokerList, HeldBrokers, SafeguardPolicy};
+use crate::controller::protections::{BrokerList, HeldBrokers, ProtectionPolicy};
 use crate::image::Image;
 use crate::types::features::MetadataVersion;
 
@@ -30,7 +30,7 @@ pub struct ElectionRules<'a> {
 
 impl<'a> ElectionRules<'a> {
     #[must_use]
-    pub fn new(policy: SafeguardPolicy<'a>) -> Self {
+    pub fn new(policy: ProtectionPolicy<'a>) -> Self {
         let image = policy.image;
         Self {
             metadata_version: levels::metadata_version(image),
@@ -38,7 +38,7 @@ impl<'a> ElectionRules<'a> {
             fixes_elr_bugs: policy.protections_enabled(),
             image,
             demoted_brokers: policy.demoted(),
-            sick_brokers: SafeguardPolicy::sick_brokers(image),
+            sick_brokers: ProtectionPolicy::sick_brokers(image),
             held_brokers: policy.held_brokers,
         }
     }

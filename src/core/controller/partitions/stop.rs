@@ -8,7 +8,7 @@ use super::rules::ElectionRules;
 use crate::controller::configs::min_isr::MinIsr;
 use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record};
-use crate::types::{Diagnosis, Illness, NodeId};
+use crate::types::{NodeId, SickBroker, SickReason};
 
 /// Whether the value of a boolean config is `true`.
 pub fn is_true(value: &str) -> bool {
@@ -17,18 +17,22 @@ pub fn is_true(value: &str) -> bool {
 
 /// Whether the sick broker in `diagnosis` keeps the partition from accepting writes with
 /// `acks=all`. The broker must have a replica of the partition.
-pub fn blocks_writes(diagnosis: &Diagnosis, partition: Partition<'_>, min_isr: MinIsr<'_>) -> bool {
+pub fn blocks_writes(
+    diagnosis: &SickBroker,
+    partition: Partition<'_>,
+    min_isr: MinIsr<'_>,
+) -> bool {
     let id = diagnosis.broker.0;
     let is_below_min_isr = partition.isr().len() < min_isr.required_isr_size(partition);
     match diagnosis.illness {
         _ if partition.leader() < 0 => false,
-        Illness::Outdated => false,
-        Illness::Unreachable => {
+        SickReason::Outdated => false,
+        SickReason::Unreachable => {
             partition.leader() == id && (is_below_min_isr || partition.isr().len() > 1)
         }
         _ if !partition.isr().contains(&id) => is_below_min_isr,
-        Illness::Hung => true,
-        Illness::Lagging | Illness::Unknown => {
+        SickReason::Hung => true,
+        SickReason::Lagging | SickReason::Unknown => {
             diagnosis.peers.contains(&NodeId(partition.leader()))
         }
     }
@@ -93,7 +97,7 @@ pub struct StopForecast<'a> {
     pub is_silent: &'a dyn Fn(i32) -> bool,
     /// Whether a broker is starting up: its process runs, but it is still fenced.
     pub is_starting: &'a dyn Fn(i32) -> bool,
-    pub sick_diagnoses: &'a [Diagnosis],
+    pub sick_diagnoses: &'a [SickBroker],
     pub min_isr: MinIsr<'a>,
     pub allows_unclean: bool,
 }
@@ -170,8 +174,8 @@ impl StopForecast<'_> {
     /// is unreachable and about to be stopped, and the min ISR is 1: the leader can drop the
     /// follower from the ISR at any moment, and then acknowledge writes alone.
     fn may_miss_acknowledged_writes(&self, partition: Partition<'_>, id: i32) -> bool {
-        let is_unreachable_leader = |diagnosis: &Diagnosis| {
-            (diagnosis.broker.0, diagnosis.illness) == (partition.leader(), Illness::Unreachable)
+        let is_unreachable_leader = |diagnosis: &SickBroker| {
+            (diagnosis.broker.0, diagnosis.illness) == (partition.leader(), SickReason::Unreachable)
         };
         self.sick_diagnoses.iter().any(is_unreachable_leader)
             && id != partition.leader()
@@ -194,11 +198,11 @@ impl StopForecast<'_> {
             .iter()
             .find(|diagnosis| diagnosis.broker.0 == id);
         diagnosis.is_some_and(|diagnosis| match diagnosis.illness {
-            Illness::Unreachable => {
+            SickReason::Unreachable => {
                 blocks_writes(diagnosis, partition, self.min_isr)
                     && partition.replicas().iter().any(remains_up)
             }
-            illness => illness == Illness::Hung,
+            illness => illness == SickReason::Hung,
         })
     }
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::unfenced_period::{UNREACHABLE_MS, UnfencedPeriod};
-use super::{HeldBrokers, SafeguardPolicy};
+use super::{HeldBrokers, ProtectionPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::keys::BROKER_CLIENT_LISTENER;
@@ -422,7 +422,7 @@ impl BrokerLogQueries {
             }
             Err(refusal) => {
                 let is_new = !matches!(state.access, QueryAbility::Refused(_));
-                if is_new && SafeguardPolicy::of(view).compare_ms() > 0 {
+                if is_new && ProtectionPolicy::of(view).compare_ms() > 0 {
                     let id = broker.id;
                     tracing::warn!(
                         "Cannot compare the replicas on broker {id} before leader elections: \
@@ -496,7 +496,7 @@ impl BrokerLogQueries {
         broker: &'a Broker,
     ) -> Option<&'a Endpoint> {
         let has_worked = self.state(broker).is_some_and(|state| state.has_worked);
-        if has_worked && SafeguardPolicy::of(view).sends_queries() {
+        if has_worked && ProtectionPolicy::of(view).sends_queries() {
             query_listener(view.settings, broker)
         } else {
             None

@@ -1,7 +1,7 @@
 //! Moves the leaders of the brokers in `kraftd.demoted.brokers` to other ISR members, a bounded
 //! number in each controller step.
 
-use super::{DecisionDraft, SafeguardPolicy};
+use super::{DecisionDraft, ProtectionPolicy};
 use crate::controller::View;
 use crate::controller::partitions::leaders::{ElectionType, LeaderElector};
 use crate::image::ScanPosition;
@@ -32,7 +32,7 @@ impl BrokerDemotion {
     pub(in crate::controller) fn cancel_step_if_idle(&mut self, view: &View<'_>) {
         if self.due <= view.now.instant
             && self.demoted.is_empty()
-            && SafeguardPolicy::of(view).demoted().ids().next().is_none()
+            && ProtectionPolicy::of(view).demoted().ids().next().is_none()
         {
             self.due = Instant::NEVER;
         }

@@ -11,8 +11,8 @@ use crate::records::{Record, VersionedRecord};
 /// The records that a handler has produced so far, and the elections that it has deferred for a log
 /// comparison. In a `default()` draft, no election is deferred.
 ///
-/// A handler gets its records only from `Safeguards::finish`, which also starts the comparisons. So
-/// a handler that drops its records drops the deferred elections too.
+/// A handler gets its records only from `Protections::finish`, which also starts the comparisons.
+/// So a handler that drops its records drops the deferred elections too.
 #[derive(Default)]
 pub(in crate::controller) struct DecisionDraft<'a> {
     pub(super) gate: Option<ComparisonGate<'a>>,

@@ -1,5 +1,5 @@
-//! Applies the safeguards to Kafka's election of a partition leader: ranks demoted and sick brokers
-//! last, and skips held ones.
+//! Applies the protections to Kafka's election of a partition leader: ranks demoted and sick
+//! brokers last, and skips held ones.
 
 use std::borrow::Cow;
 

@@ -1,8 +1,8 @@
-//! Holds the state of all safeguards, and passes each event to those that use it.
+//! Holds the state of all protections, and passes each event to those that use it.
 //!
-//! A handler that needs only one method of one safeguard calls it on that field of [`Safeguards`].
-//! `on_*` methods are notifications. `decide_*` methods update state too, and return a decision
-//! that the caller must follow. `is_*` methods change nothing.
+//! A handler that needs only one method of one protection calls it on that field of
+//! [`Protections`]. `on_*` methods are notifications. `decide_*` methods update state too, and
+//! return a decision that the caller must follow. `is_*` methods change nothing.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use super::log_comparison::{ComparisonCounts, ElectionRecordWriter, LogCompariso
 use super::replaced_disks::{PendingDirectoryAssignments, ReplacedDiskRule};
 use super::second_process::SecondProcessDetector;
 use super::shutdown_guard::{ShutdownDecision, ShutdownGuard};
-use super::sick_brokers::{SickBrokerSafeguard, UnfenceDecision};
+use super::sick_brokers::{SickBrokerProtection, UnfenceDecision};
 use super::wait_for_sync::CatchUpTracker;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::unfinished::{ElectionResults, WorkQueue};
@@ -27,14 +27,14 @@ use crate::records::VersionedRecord;
 use crate::types::log_end::{LogAnswer, LogQuery};
 use crate::types::{Instant, NodeId, Uuid};
 
-/// The in-memory state of all safeguards on the active controller.
-pub struct Safeguards {
+/// The in-memory state of all protections on the active controller.
+pub struct Protections {
     pub(in crate::controller) crash_detector: CrashDetector,
     pub(super) shutdown_guard: ShutdownGuard,
     pub(in crate::controller) directory_assignments: PendingDirectoryAssignments,
     pub(in crate::controller) second_processes: SecondProcessDetector,
     pub(in crate::controller) comparisons: LogComparisons,
-    pub(in crate::controller) sick_brokers: SickBrokerSafeguard,
+    pub(in crate::controller) sick_brokers: SickBrokerProtection,
     /// The principals of the brokers that are no super users, and that the first ACL on the cluster
     /// could therefore lock out.
     pub(super) non_super_principals: BTreeMap<NodeId, String>,
@@ -52,17 +52,17 @@ pub(in crate::controller) struct HeartbeatOutcome {
     pub is_newly_unfenced: bool,
 }
 
-/// What a periodic step of the safeguards means for the controller's other periodic tasks.
+/// What a periodic step of the protections means for the controller's other periodic tasks.
 #[derive(Clone, Copy, Default)]
 pub(in crate::controller) struct PeriodicStepOutcome {
-    /// A safeguard has done work in this controller step, so no other periodic task may run in it.
+    /// A protection has done work in this controller step, so no other periodic task may run in it.
     pub has_used_step: bool,
     /// A broker may get its leaders back, so a round of preferred elections should start.
     pub needs_preferred_round: bool,
 }
 
 /// The methods that the node calls to exchange probes and queries with the network.
-impl Safeguards {
+impl Protections {
     /// Hands crash detection the `prober` of broker ports that this node used as a standby
     /// controller. `fetchers` are the nodes that have fetched the metadata log since this node
     /// became the Raft leader.
@@ -110,7 +110,7 @@ impl Safeguards {
 }
 
 /// The methods that the handlers of requests call.
-impl Safeguards {
+impl Protections {
     pub(in crate::controller) fn new(settings: &Settings, image: &Image, now: Instant) -> Self {
         Self {
             crash_detector: CrashDetector::default(),
@@ -118,7 +118,7 @@ impl Safeguards {
             directory_assignments: PendingDirectoryAssignments::default(),
             second_processes: SecondProcessDetector::default(),
             comparisons: LogComparisons::new(settings, image, now),
-            sick_brokers: SickBrokerSafeguard::new(settings, image),
+            sick_brokers: SickBrokerProtection::new(settings, image),
             non_super_principals: BTreeMap::new(),
             demotion: BrokerDemotion::default(),
             catch_up: CatchUpTracker::default(),
@@ -174,7 +174,7 @@ impl Safeguards {
         }
     }
 
-    /// Passes a heartbeat to the safeguards before Kafka's state machine handles it, and decides
+    /// Passes a heartbeat to the protections before Kafka's state machine handles it, and decides
     /// whether the heartbeat may unfence the broker.
     pub(in crate::controller) fn decide_heartbeat(
         &mut self,
@@ -296,8 +296,8 @@ impl Safeguards {
 }
 
 /// The methods that the controller's periodic work calls, in the order of those calls.
-impl Safeguards {
-    /// The earliest time at which any safeguard has periodic work.
+impl Protections {
+    /// The earliest time at which any protection has periodic work.
     pub(in crate::controller) fn due(&self) -> Instant {
         let deadlines = [
             self.crash_detector.due(),
@@ -316,7 +316,7 @@ impl Safeguards {
         self.demotion.cancel_step_if_idle(view);
     }
 
-    /// Runs the first due task of the safeguards that precede Kafka's periodic elections.
+    /// Runs the first due task of the protections that precede Kafka's periodic elections.
     /// `has_handover` says whether a broker's leaders are being moved over several steps.
     pub(in crate::controller) fn step(
         &mut self,

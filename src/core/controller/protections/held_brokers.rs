@@ -11,7 +11,7 @@
 //! * No shutdown waits for a held broker to apply metadata or to rejoin an ISR.
 //! * A held broker does not count as sick, because the hold explains its symptoms.
 //!
-//! The simulation's law is `held_brokers_skipped`.
+//! The simulation's invariant is `held_brokers_skipped`.
 
 use crate::controller::View;
 use crate::controller::partitions::election::{ElectionBasis, LeaderChoice, ProposedPartition};

@@ -1,11 +1,11 @@
-//! The safeguards: what kraftd adds to Kafka's rules for partition leaders, ISRs and fencing.
+//! The protections: what kraftd adds to Kafka's rules for partition leaders, ISRs and fencing.
 //!
 //! Kafka's own election is in `partitions/election.rs`. The request handlers implement Kafka's
-//! behaviour, and call [`Safeguards`] (`events.rs`) at the points where a safeguard observes or
-//! intervenes. The safeguards keep their state in memory, so a new active controller does not get
+//! behaviour, and call [`Protections`] (`events.rs`) at the points where a protection observes or
+//! intervenes. The protections keep their state in memory, so a new active controller does not get
 //! it from its predecessor. Only the list of sick brokers is stored in the metadata.
 //!
-//! | safeguard | config | default | checked by the simulation's law |
+//! | protection | config | default | checked by the simulation's invariant |
 //! |---|---|---|---|
 //! | `crash_detection` | `kraftd.broker.crash.detection` | on | `crashes_fenced` |
 //! | `shutdown_guard` | `kraftd.shutdown.guard.ms` | off | `shutdowns_guarded` |
@@ -16,11 +16,11 @@
 //! | `demotion` | `kraftd.demoted.brokers` | none | `partitions_changed` |
 //! | `wait_for_sync` | `leader.imbalance.election.algorithm` | off | none; it has unit tests |
 //!
-//! The laws are files in `protocol-tests/sim/laws/`. `kraftd.protections.enable=false` turns off
-//! the four safeguards that are on by default, unless their individual configs are set. `opt_out`
-//! refuses that change while it could erase a partition.
+//! The invariants are files in `protocol-tests/sim/invariants/`. `kraftd.protections.enable=false`
+//! turns off the four protections that are on by default, unless their individual configs are set.
+//! `opt_out` refuses that change while it could erase a partition.
 //!
-//! # What each safeguard changes
+//! # What each protection changes
 //!
 //! * **`crash_detection`.** Kafka fences a crashed broker when its session expires. kraftd fences
 //!   it as soon as its connections have closed, its port refuses new ones, and the other replicas
@@ -109,13 +109,13 @@ pub use crash_detection::ports::{PortProbe, PortProber};
 pub(super) use draft::DecisionDraft;
 pub(super) use election::choose_leader;
 pub(super) use events::HeartbeatOutcome;
-pub use events::Safeguards;
+pub use events::Protections;
 pub use held_brokers::HeldBrokers;
 pub use log_comparison::ComparisonCounts;
 pub(super) use log_comparison::gate::{ComparisonGate, DeferredElection};
 pub(super) use log_comparison::waiting_election::PendingClaim;
 pub(super) use policy::is_true;
-pub use policy::{BrokerList, SafeguardPolicy, SickBrokerAction, StaticConfigSource};
+pub use policy::{BrokerList, ProtectionPolicy, SickBrokerAction, StaticConfigSource};
 pub(super) use replaced_disks::{DirectoryRefusal, ReplacedDiskRule};
 pub(super) use shutdown_guard::ShutdownDecision;
 #[cfg(test)]

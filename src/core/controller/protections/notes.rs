@@ -1,7 +1,7 @@
 //! Builds the *notes* through which the active controller tells `kraftd status` what it knows about
 //! the brokers beyond the metadata.
 
-use super::events::Safeguards;
+use super::events::Protections;
 use super::log_comparison::comparator::LogComparator;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::own;
@@ -23,7 +23,7 @@ const NOTE_CHARS_MAX: usize = 1_000;
 /// this time.
 const REPLACED_DISK_NOTE_MS: u64 = 15_000;
 
-impl Safeguards {
+impl Protections {
     /// Remembers the principal that sent a heartbeat of `broker`, if it is allowed only through
     /// `allow.everyone.if.no.acl.found`. The first ACL on the cluster could lock it out.
     pub(in crate::controller) fn on_heartbeat_principal(
@@ -46,7 +46,7 @@ impl Safeguards {
         }
     }
 
-    /// The findings of all safeguards about brokers, and the safeguards' static configs, for this
+    /// The findings of all protections about brokers, and the protections' static configs, for this
     /// controller's status report.
     #[must_use]
     pub fn notes(&self, view: &View<'_>, sessions: &Sessions) -> Vec<BrokerNote> {
@@ -129,7 +129,7 @@ fn notes_with_text(
     texts.map(move |(broker, text)| BrokerNote::plain(broker, kind, text))
 }
 
-/// One note for each `kraftd.*` config of the safeguards that is set in the static config.
+/// One note for each `kraftd.*` config of the protections that is set in the static config.
 fn static_config_notes(view: &View<'_>) -> impl Iterator<Item = BrokerNote> {
     own::LEADER_ENFORCED_CONFIGS
         .into_iter()

@@ -2,13 +2,13 @@
 //!
 //! Operators try that config while partitions are offline. Ending the hold on a replaced disk would
 //! then let an empty disk lead, and ending a log comparison a shorter log. The configs of the
-//! individual safeguards can still end both.
+//! individual protections can still end both.
 //!
 //! The check does not depend on whether a hold or a comparison has begun. A new active controller
 //! knows neither for some seconds, and no controller knows with which disk a broker will return.
 
-use super::SafeguardPolicy;
-use super::events::Safeguards;
+use super::ProtectionPolicy;
+use super::events::Protections;
 use super::replaced_disks::ReplacedDiskRule;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
@@ -18,7 +18,7 @@ use crate::keys::{COMPARE_MS, PROTECTIONS, TRUSTED_DISKS};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{ApiError, ErrorCode};
 
-impl Safeguards {
+impl Protections {
     /// Checks that the config changes of one resource in `records` do not turn the protections off
     /// while a partition depends on them.
     ///
@@ -40,8 +40,8 @@ impl Safeguards {
             return Ok(());
         }
         let image_after = view.image_after(&changes);
-        let before = SafeguardPolicy::of(view);
-        let after = SafeguardPolicy::resolve(&image_after, view.settings);
+        let before = ProtectionPolicy::of(view);
+        let after = ProtectionPolicy::resolve(&image_after, view.settings);
 
         // Deleting the dynamic `kraftd.protections.enable` can turn the protections off too: the
         // static config of the next active controller then applies, which we do not know.

@@ -1,4 +1,4 @@
-//! Resolves the effective values of the safeguards' `kraftd.*` configs. The controller and the
+//! Resolves the effective values of the protections' `kraftd.*` configs. The controller and the
 //! diagnostic commands both use this code, so they come to the same result.
 
 use super::HeldBrokers;
@@ -57,17 +57,17 @@ pub(in crate::controller) fn is_true(value: &str) -> bool {
     keys::trim(value).eq_ignore_ascii_case("true")
 }
 
-/// The effective configs of the safeguards. Each method looks its config up when it is called,
+/// The effective configs of the protections. Each method looks its config up when it is called,
 /// because a request such as a heartbeat needs only a few of them.
 #[derive(Clone, Copy)]
-pub struct SafeguardPolicy<'a> {
+pub struct ProtectionPolicy<'a> {
     pub image: &'a Image,
     static_config: &'a dyn StaticConfigSource,
     /// Only the active controller knows these.
     pub held_brokers: HeldBrokers<'a>,
 }
 
-impl<'a> SafeguardPolicy<'a> {
+impl<'a> ProtectionPolicy<'a> {
     /// The policy that results from the dynamic configs in `image` and from `static_config`.
     pub fn resolve(image: &'a Image, static_config: &'a dyn StaticConfigSource) -> Self {
         Self {
@@ -77,7 +77,7 @@ impl<'a> SafeguardPolicy<'a> {
         }
     }
 
-    /// The effective safeguard configs for the metadata and the static config in `view`.
+    /// The effective protection configs for the metadata and the static config in `view`.
     pub fn of(view: &View<'a>) -> Self {
         Self {
             held_brokers: HeldBrokers::of(view),
@@ -111,13 +111,13 @@ impl<'a> SafeguardPolicy<'a> {
         self.static_config.pins_audit_records() || self.dynamic(AUDIT_RECORDS).is_some_and(is_true)
     }
 
-    /// The value of `kraftd.protections.enable`: whether the safeguards that change a leader, an
-    /// ISR or a fencing are on by default. The config of an individual safeguard overrides it.
+    /// The value of `kraftd.protections.enable`: whether the protections that change a leader, an
+    /// ISR or a fencing are on by default. The config of an individual protection overrides it.
     pub fn protections_enabled(self) -> bool {
         self.boolean(PROTECTIONS).unwrap_or(true)
     }
 
-    /// Whether the safeguard with the config `key` is off only because that config is not set, and
+    /// Whether the protection with the config `key` is off only because that config is not set, and
     /// `kraftd.protections.enable` is false.
     pub fn is_off_by_opt_out(self, key: &str) -> bool {
         !self.protections_enabled() && self.value(key).is_none()

@@ -18,7 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::log_comparison::gate::DeferredElection;
-use super::{BrokerList, DecisionDraft, SafeguardPolicy};
+use super::{BrokerList, DecisionDraft, ProtectionPolicy};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
@@ -60,9 +60,9 @@ impl<'a> ReplacedDiskRule<'a> {
     pub(in crate::controller) fn new(view: &View<'a>, sessions: &Sessions) -> Self {
         Self {
             absent_brokers: sessions.possibly_stopped_brokers(view).collect(),
-            rules: ElectionRules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(ProtectionPolicy::of(view)),
             election_configs: ElectionConfigs::new(view),
-            trusted_brokers: SafeguardPolicy::of(view).trusted_disks(),
+            trusted_brokers: ProtectionPolicy::of(view).trusted_disks(),
         }
     }
 

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::SafeguardPolicy;
+use super::ProtectionPolicy;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::image::Broker;
@@ -154,7 +154,7 @@ impl SecondProcessDetector {
             .running_second_process(view, sessions, broker)
             .is_some();
         let is_running = is_confirmed || has_missed_no_heartbeat(view, sessions, broker);
-        is_running && SafeguardPolicy::of(view).holds_replaced_disks()
+        is_running && ProtectionPolicy::of(view).holds_replaced_disks()
     }
 
     /// The brokers that have a second process, each with the address that this process advertises.

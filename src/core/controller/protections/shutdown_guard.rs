@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::SafeguardPolicy;
+use super::ProtectionPolicy;
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::configs::min_isr::MinIsrDefaults;
@@ -20,7 +20,7 @@ use crate::controller::partitions::stop::{StopForecast, StopOutcome};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::keys::SHUTDOWN_GUARD;
 use crate::types::format::{duration, list};
-use crate::types::{BrokerEpoch, Diagnosis, Instant, NodeId};
+use crate::types::{BrokerEpoch, Instant, NodeId, SickBroker};
 
 /// Whether a broker may begin the controlled shutdown that it has requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,12 +90,12 @@ impl ShutdownGuard {
         &mut self,
         view: &View<'_>,
         sessions: &Sessions,
-        diagnoses: &[Diagnosis],
+        diagnoses: &[SickBroker],
         broker: &Broker,
     ) -> ShutdownDecision {
         let id = broker.id;
         let now = view.now.instant;
-        let limit_ms = SafeguardPolicy::of(view).shutdown_guard_ms();
+        let limit_ms = ProtectionPolicy::of(view).shutdown_guard_ms();
 
         self.delayed
             .retain(|id, delay| delay.is_current(view.image, *id));
@@ -169,7 +169,7 @@ struct ShutdownForecast<'a> {
     /// The brokers that we do not count on: those that are sick or held, are not active, or have no
     /// recent heartbeat.
     unavailable_brokers: BTreeSet<i32>,
-    diagnoses: &'a [Diagnosis],
+    diagnoses: &'a [SickBroker],
     delayed: &'a BTreeMap<NodeId, DelayedShutdown>,
 }
 
@@ -179,11 +179,11 @@ impl<'a> ShutdownForecast<'a> {
     fn new(
         view: &View<'a>,
         sessions: &Sessions,
-        diagnoses: &'a [Diagnosis],
+        diagnoses: &'a [SickBroker],
         guard: &'a ShutdownGuard,
         sender: NodeId,
     ) -> Self {
-        let policy = SafeguardPolicy::of(view);
+        let policy = ProtectionPolicy::of(view);
         let rules = ElectionRules::new(policy);
         let is_sick = |id: NodeId| {
             rules.sick_brokers.contains(id.0)

@@ -7,7 +7,7 @@ use km::{BrokerId, TopicName};
 use super::logged::{LoggedRecord, changed_partition};
 use crate::controller::configs::own;
 use crate::controller::partitions::partition_change::NO_LEADER_CHANGE;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::controller::topics::leftovers;
 use crate::controller::{Request, text};
 use crate::image::{Image, Partition, configs};
@@ -61,7 +61,7 @@ pub(super) fn is_bootstrap(image: &Image) -> bool {
 /// Whether the change moves leadership away from a broker that is listed as sick, or to such a
 /// broker to test whether it has recovered.
 fn moves_sick_leader(image: &Image, change: &PartitionChangeRecord) -> bool {
-    let sick_brokers = SafeguardPolicy::sick_brokers(image);
+    let sick_brokers = ProtectionPolicy::sick_brokers(image);
     change.leader >= 0
         && changed_partition(image, change).is_some_and(|old| {
             sick_brokers.contains(old.leader()) || sick_brokers.contains(change.leader)

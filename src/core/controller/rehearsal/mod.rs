@@ -29,7 +29,7 @@ pub use self::report::{Difference, RehearsalCounts, Report};
 use super::brokers::handover::Handovers;
 use super::brokers::sessions::Sessions;
 use super::dispatch::decide;
-use super::safeguards::Safeguards;
+use super::protections::Protections;
 use super::{Context, Reply, Settings, SoftState, View};
 use crate::image::Image;
 use crate::image::replayer::{BadRecord, OnFault, Replayer};
@@ -316,7 +316,7 @@ impl Rehearsal {
         // reject or delay it.
         self.soft.brokers = Sessions::default();
         self.soft.handovers = Handovers::default();
-        self.soft.safeguards.comparisons.disable();
+        self.soft.protections.comparisons.disable();
 
         let decision = decide(&view, &mut self.soft, version, &context, request)
             .map_err(|error| report::refusal_text(error.code.code(), error.message))?;
@@ -563,9 +563,9 @@ impl Rehearsal {
         for request in
             cause.candidate_requests(self.replayer.image(), std::slice::from_ref(broker_record))
         {
-            // The safeguards would otherwise collect state for each broker of the log, and search
+            // The protections would otherwise collect state for each broker of the log, and search
             // all brokers at each registration and unfencing.
-            self.soft.safeguards = Safeguards::new(&self.settings, &Image::empty(), Instant(0));
+            self.soft.protections = Protections::new(&self.settings, &Image::empty(), Instant(0));
 
             let mut result = self.decide(request, first_offset);
             let mut partition_changes = IndexMap::new();

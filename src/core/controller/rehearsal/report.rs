@@ -461,7 +461,7 @@ impl Report {
         let logged_change = logged_record.and_then(as_partition_change);
         let kraftd_change = kraftd_result.ok().flatten().and_then(as_partition_change);
 
-        // The safeguard for replaced disks refuses a directory assignment, or changes directories
+        // The protection for replaced disks refuses a directory assignment, or changes directories
         // when a broker registers.
         let refuses_assignment = matches!(cause, DecisionCause::AssignDirectory(..))
             && kraftd_result.is_err_and(|refusal| refusal == ErrorCode::LeaderNotAvailable.name());

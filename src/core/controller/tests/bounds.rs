@@ -9,7 +9,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use super::{World, partition, partition_changes, reply};
 use crate::controller::configs::quotas::AlterClientQuotas;
 use crate::controller::partitions::leaders;
-use crate::controller::safeguards::DecisionDraft;
+use crate::controller::protections::DecisionDraft;
 use crate::controller::{RECORDS_PER_OPERATION_MAX, REQUEST_ITEMS_MAX, Request, text};
 use crate::image::ScanPosition;
 use crate::records::PartitionRecord;

@@ -148,11 +148,11 @@ impl World {
     /// Changes to a controller that has probed the brokers' ports as a standby, and from which
     /// `fetchers` have fetched already.
     pub(in crate::controller) fn fail_over(&mut self, fetchers: &[i32]) {
-        let prober = std::mem::take(self.soft.safeguards.port_prober());
+        let prober = std::mem::take(self.soft.protections.port_prober());
         let fetchers = Vec::from_iter(fetchers.iter().copied().map(NodeId));
         self.reset_soft();
         self.rule(|view, soft| {
-            soft.safeguards
+            soft.protections
                 .take_over(prober, &fetchers, view.now.instant)
         });
     }

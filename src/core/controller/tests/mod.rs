@@ -7,8 +7,8 @@ mod interruptions;
 mod replayable;
 mod requests;
 mod rules;
+mod sliced_requests;
 mod two_sources;
-mod works;
 
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
@@ -54,7 +54,7 @@ pub(crate) struct World {
 impl World {
     /// The broker and the text of each such note.
     pub(crate) fn notes_of(&mut self, kind: NoteKind) -> Vec<(NodeId, String)> {
-        let notes = self.rule(|view, soft| soft.safeguards.notes(view, &soft.brokers));
+        let notes = self.rule(|view, soft| soft.protections.notes(view, &soft.brokers));
         let wanted = notes.into_iter().filter(|noted| noted.kind() == kind);
         Vec::from_iter(wanted.map(|noted| (noted.broker, noted.note.to_string())))
     }
@@ -384,7 +384,7 @@ impl World {
 
     /// Runs one step of the first unfinished request and replays the records.
     pub(super) fn step_of_work(&mut self) -> Option<(usize, Option<Answer>)> {
-        let step = self.rule(super::works::step)?;
+        let step = self.rule(super::sliced_requests::step)?;
         for record in &step.records {
             self.replay(record);
         }

@@ -9,7 +9,7 @@ use super::World;
 use super::requests::{FIRST_BROKER, Requests};
 use crate::controller::security::authorize::AuthorizerRules;
 use crate::controller::security::tokens::TokenSecret;
-use crate::controller::{Context, Request, periodic, works};
+use crate::controller::{Context, Request, periodic, sliced_requests};
 use crate::records::{Record, VersionedRecord};
 use crate::types::{NodeId, Offset, Principal, SecurityProtocol, SplitMix, Ticket, Uuid};
 
@@ -71,7 +71,7 @@ impl Run {
         }
         if !self.requests.twice {
             let checked = copy.check();
-            checked.unwrap_or_else(|law| panic!("{law}: {records:?} of {cause}"));
+            checked.unwrap_or_else(|invariant| panic!("{invariant}: {records:?} of {cause}"));
         }
         for record in records {
             self.world.replay(record);
@@ -106,7 +106,7 @@ impl Run {
                 break;
             }
             let records = if self.world.soft.unfinished_requests.take_turn() {
-                self.world.rule(works::step).map(|it| it.records)
+                self.world.rule(sliced_requests::step).map(|it| it.records)
             } else {
                 Some(self.world.rule(periodic::run))
             };

@@ -5,8 +5,8 @@ use kafka_protocol::messages::{BrokerId, ElectLeadersRequest, UnregisterBrokerRe
 use super::{Answer, World, partition, reply, state};
 use crate::controller::partitions::elect_leaders;
 use crate::controller::partitions::leaders::{self, BrokerChange, CHANGES_PER_STEP};
-use crate::controller::safeguards::DecisionDraft;
-use crate::controller::works::*;
+use crate::controller::protections::DecisionDraft;
+use crate::controller::sliced_requests::*;
 use crate::controller::{RECORDS_PER_OPERATION_MAX, Request};
 use crate::records::{PartitionChangeRecord, PartitionRecord, Record};
 use crate::types::{ErrorCode, NodeId, Ticket, Uuid};

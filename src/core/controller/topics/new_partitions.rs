@@ -6,7 +6,7 @@ use super::growth::TopicGrowth;
 use super::placement::{self, PlacementError, UsableBroker};
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::rules::ElectionRules;
-use crate::controller::safeguards::{HeldBrokers, SafeguardPolicy};
+use crate::controller::protections::{HeldBrokers, ProtectionPolicy};
 use crate::controller::{SoftState, View};
 use crate::image::{Broker, Image, TopicRef};
 use crate::records::{PartitionRecord, Record, VersionedRecord};
@@ -84,7 +84,7 @@ impl NewPartition {
         };
 
         // A sick broker leads only if all brokers in the ISR are sick.
-        let sick_brokers = SafeguardPolicy::sick_brokers(image);
+        let sick_brokers = ProtectionPolicy::sick_brokers(image);
         let first_healthy_replica = self.isr.iter().find(|id| !sick_brokers.contains(**id));
         let record = PartitionRecord {
             partition_id: index,
@@ -151,7 +151,7 @@ pub(in crate::controller) fn place(
     )?;
     if let Some(topic) = topic {
         growth_of_topic(
-            ElectionRules::new(SafeguardPolicy::of(view)),
+            ElectionRules::new(ProtectionPolicy::of(view)),
             topic,
             &usable_brokers,
         )

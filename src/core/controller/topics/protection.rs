@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use regex::Regex;
 
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::controller::{View, policy_violation};
 use crate::image::{Image, Partition};
 use crate::keys::{self, BROKER_PARTITIONS_MAX, PARTITIONS_MAX, PROTECTED_TOPICS};
@@ -30,7 +30,7 @@ pub(super) struct ProtectedTopics(Vec<Regex>);
 
 impl ProtectedTopics {
     pub(super) fn new(view: &View<'_>) -> Self {
-        let config = SafeguardPolicy::of(view).value(PROTECTED_TOPICS);
+        let config = ProtectionPolicy::of(view).value(PROTECTED_TOPICS);
         let patterns = keys::split_list(config.unwrap_or_default());
         let regexes = patterns
             .iter()
@@ -61,7 +61,7 @@ pub(in crate::controller) struct PartitionLimits<'a> {
 
 impl<'a> PartitionLimits<'a> {
     pub(in crate::controller) fn new(view: &View<'a>) -> Self {
-        let configured_limit = |key| SafeguardPolicy::of(view).value(key)?.parse().ok();
+        let configured_limit = |key| ProtectionPolicy::of(view).value(key)?.parse().ok();
         Self {
             image: view.image,
             partition_count: view.image.partition_count(),
@@ -144,7 +144,7 @@ impl<'a> PartitionLimits<'a> {
             }
         }
 
-        let demoted_brokers = SafeguardPolicy::of(view).demoted();
+        let demoted_brokers = ProtectionPolicy::of(view).demoted();
         let takes_replicas = |id| {
             view.image
                 .broker(NodeId(id))

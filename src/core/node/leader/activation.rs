@@ -4,12 +4,13 @@
 //!
 //! The epoch bump has a record for each partition, so the leader writes it in pieces and handles
 //! other events in between. It accepts no controller request before the last piece. The log shows
-//! whether an epoch bump is unfinished (`image::gap`), and the next leader then writes it again.
+//! whether an epoch bump is unfinished (`image::epoch_bump`), and the next leader then writes it
+//! again.
 
 use crate::controller::configs::min_isr::MinIsrDefaults;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::controller::{SoftState, View};
-use crate::image::gap::{self};
+use crate::image::epoch_bump::{self};
 use crate::node::load::replayer::NodeImage;
 use crate::records::VersionedRecord;
 use crate::types::time::iso_time;
@@ -38,7 +39,7 @@ impl Activation {
 /// of metadata, and logs why. `is_unproven` means that it leads without proof that it has all
 /// committed records.
 pub(super) fn check_epoch_bump_needed(working_image: &NodeImage, is_unproven: bool) -> bool {
-    let is_unfinished = gap::is_unfinished(working_image.image());
+    let is_unfinished = epoch_bump::is_unfinished(working_image.image());
     if is_unproven {
         tracing::warn!(
             "The quorum continues without proof that it has all committed metadata. Its newest \
@@ -59,7 +60,7 @@ pub(super) fn check_epoch_bump_needed(working_image: &NodeImage, is_unproven: bo
 /// Logs that this node has become the active controller, and how its shutdown guard is configured.
 pub(super) fn log_activation(view: &View<'_>, epoch: Epoch) {
     tracing::info!("This node is the active controller in epoch {epoch}");
-    if let delay_ms @ 1.. = SafeguardPolicy::of(view).shutdown_guard_ms() {
+    if let delay_ms @ 1.. = ProtectionPolicy::of(view).shutdown_guard_ms() {
         tracing::info!(
             "The shutdown guard delays an unsafe broker shutdown by up to {delay_ms} ms"
         );

@@ -8,7 +8,7 @@ use super::writer::Writer;
 use crate::controller;
 use crate::controller::audit::{ChangeSummary, RequestOrigin, is_enabled, is_recorded};
 use crate::image::ScanPosition;
-use crate::image::gap::{self, EpochBump};
+use crate::image::epoch_bump::{self, EpochBump};
 use crate::node::core::Node;
 use crate::node::interface::Effect;
 use crate::node::ports::hand_over_prober;
@@ -51,8 +51,10 @@ impl Node {
         if !needs_epoch_bump {
             return self.activate(now, epoch, effects);
         }
-        let begin_records =
-            Vec::from_iter(gap::begin_record(self.metadata.working().image(), epoch));
+        let begin_records = Vec::from_iter(epoch_bump::begin_record(
+            self.metadata.working().image(),
+            epoch,
+        ));
         if self.append_activation_records(now, begin_records, true, effects) {
             self.continue_epoch_bump(now, effects);
         }
@@ -95,7 +97,7 @@ impl Node {
     /// Writes the last activation records and makes this node the active controller.
     fn activate(&mut self, now: Now, epoch: Epoch, effects: &mut Vec<Effect>) {
         let image = self.metadata.working().image();
-        let last_records = Vec::from_iter(gap::producer_id_skip_record(image, epoch));
+        let last_records = Vec::from_iter(epoch_bump::producer_id_skip_record(image, epoch));
         if !self.append_activation_records(now, last_records, true, effects) {
             return;
         }
@@ -297,7 +299,7 @@ impl Node {
         let mut unfinished_tickets = Vec::new();
         if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
             unfinished_tickets.extend(soft.unfinished_requests.drain());
-            self.standby_prober = std::mem::take(soft.safeguards.port_prober());
+            self.standby_prober = std::mem::take(soft.protections.port_prober());
         }
         if let Some(writer) = self.leader_stage.take_writer() {
             deferred_tickets = writer.abandon(&mut self.metadata);

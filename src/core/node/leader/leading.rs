@@ -62,7 +62,7 @@ impl LeaderStage {
     pub(in crate::node) fn note_fetch(&mut self, request: &Request, now: Now) {
         if let (Request::Fetch(fetch), Self::Active { soft, .. }) = (request, self) {
             let id = fetch.replica.id;
-            soft.safeguards.on_metadata_fetch(id, now.instant);
+            soft.protections.on_metadata_fetch(id, now.instant);
             soft.brokers.late_brokers.on_metadata_fetch(id, now.instant);
         }
     }

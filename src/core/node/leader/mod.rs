@@ -19,12 +19,12 @@ use super::interface::{Effect, RequestMeta};
 use super::ports::send_probes;
 use super::register::RegistrationRoute;
 use crate::controller::audit::{ChangeSummary, RequestOrigin, needs_origin};
+use crate::controller::brokers::crash_signals;
 use crate::controller::brokers::late_brokers::LivenessProbe;
-use crate::controller::brokers::signs;
-use crate::controller::safeguards::{CrashSignal, PortProber};
+use crate::controller::protections::{CrashSignal, PortProber};
 use crate::controller::{
     self, BrokerRollback, Context, Decision, KraftUpgrade, Reply, Request, Settings, SoftState,
-    View, works,
+    View, sliced_requests,
 };
 use crate::disk::Completion;
 use crate::raft::Input;
@@ -106,7 +106,7 @@ impl Node {
 
     /// The unfinished AlterPartition requests, each with the number of partitions decided so far.
     /// The simulation uses this to check each part of a large request separately. See
-    /// [`works::WorkQueue::isr_progress`].
+    /// [`sliced_requests::WorkQueue::isr_progress`].
     pub fn isr_progress(&self) -> Vec<(Ticket, usize)> {
         match &self.leader_stage {
             LeaderStage::Active { soft, .. } => soft.unfinished_requests.isr_progress().collect(),
@@ -402,12 +402,12 @@ impl Node {
             .view(&self.settings, &self.raft, self.next_offset(), now, voters)
     }
 
-    /// The safeguards' notes about individual brokers, for status reports. Empty unless this node
+    /// The protections' notes about individual brokers, for status reports. Empty unless this node
     /// is the active controller.
     pub(super) fn broker_notes(&self, now: Now) -> Vec<BrokerNote> {
         match &self.leader_stage {
             LeaderStage::Active { soft, .. } => {
-                soft.safeguards.notes(&self.view(now, &[]), &soft.brokers)
+                soft.protections.notes(&self.view(now, &[]), &soft.brokers)
             }
             _ => Vec::new(),
         }
@@ -475,22 +475,23 @@ impl Node {
             CrashSignal::Disconnected(_) => return,
         };
 
-        let records = self.with_soft_state(now, |view, soft| signs::observe(view, soft, signal));
+        let records =
+            self.with_soft_state(now, |view, soft| crash_signals::observe(view, soft, signal));
         self.counters.crashed_brokers += u64::from(!records.is_empty());
         self.send_requested_probes(now, effects);
         self.append_task_records(now, records, effects);
     }
 
-    /// Passes a broker's response about the log ends of its replicas to the safeguards.
+    /// Passes a broker's response about the log ends of its replicas to the protections.
     pub(super) fn handle_log_ends(&mut self, now: Now, answer: &LogAnswer) {
         if self.leader_stage.is_active() {
-            self.with_soft_state(now, |view, soft| soft.safeguards.on_answer(view, answer));
+            self.with_soft_state(now, |view, soft| soft.protections.on_answer(view, answer));
         }
     }
 
     pub(super) fn handle_new_broker_credentials(&mut self) {
         if let LeaderStage::Active { soft, .. } = &mut self.leader_stage {
-            soft.safeguards.on_new_credentials();
+            soft.protections.on_new_credentials();
         }
     }
 
@@ -504,7 +505,7 @@ impl Node {
     /// Sends the probes of broker listeners that the active controller has queued.
     fn send_requested_probes(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.with_soft_state(now, |_, soft| {
-            send_probes(soft.safeguards.port_prober(), effects);
+            send_probes(soft.protections.port_prober(), effects);
 
             let liveness_probes = soft.brokers.late_brokers.outgoing_probes.drain(..);
             effects.extend(liveness_probes.map(|probe| Effect::ProbeLiveness(Box::new(probe))));
@@ -587,7 +588,7 @@ impl Node {
     /// Processes the next part of a large request that is split into steps, and replies if the
     /// request has ended.
     fn continue_unfinished_request(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let Some(step) = self.with_soft_state(now, works::step) else {
+        let Some(step) = self.with_soft_state(now, sliced_requests::step) else {
             return;
         };
 

@@ -1,6 +1,6 @@
 //! What a node counts for the metrics.
 
-use crate::controller::safeguards::ComparisonCounts;
+use crate::controller::protections::ComparisonCounts;
 use crate::types::Instant;
 use crate::types::statistics::{Rates, Series};
 

@@ -18,7 +18,7 @@ use crate::raft::{
     DescribeQuorumResponse, DownloadProgress, Loss, ProvenLoss, ReplicaState, RoleName,
 };
 use crate::types::conflict::HistoryConflict;
-use crate::types::protection::Standing;
+use crate::types::protection::ProtectionStatus;
 use crate::types::report::Refusal;
 use crate::types::{BrokerNote, Epoch, NodeId, Offset, ReplicaKey, Timestamp, Uuid};
 
@@ -88,7 +88,7 @@ pub struct Status {
     /// Milliseconds since the last heartbeat of each broker with a session. Only the active
     /// controller knows them.
     pub heartbeat_ages_ms: BTreeMap<NodeId, u64>,
-    /// The notes of the active controller's safeguards about individual brokers. Empty unless the
+    /// The notes of the active controller's protections about individual brokers. Empty unless the
     /// active controller runs kraftd.
     pub broker_notes: Vec<BrokerNote>,
     /// What this node would respond to DescribeQuorum.
@@ -98,7 +98,7 @@ pub struct Status {
     pub leader_quorum_description: Option<DescribeQuorumResponse>,
     /// The state of each of kraftd's protections, by controller: for this node, and for the other
     /// kraftd voters that have responded.
-    pub protections: BTreeMap<NodeId, Arc<[Standing]>>,
+    pub protections: BTreeMap<NodeId, Arc<[ProtectionStatus]>>,
     /// The clients that this node has refused, and those that a kraftd leader has refused.
     pub refusals: Vec<Refusal>,
     /// The listeners whose certificate is overdue for renewal, each with the time at which it

@@ -1,7 +1,7 @@
 //! The numbers that a new leader skips after a loss.
 
 use super::*;
-use crate::image::gap::first_producer_id;
+use crate::image::epoch_bump::first_producer_id;
 use crate::raft::tests::view;
 use crate::raft::{LocalStatus, LossSeverity};
 use crate::types::time::iso_time;

@@ -30,7 +30,7 @@ fn bumping_leader() -> Bench {
     old.submit_create("topic", 6);
     old.settle();
 
-    let mut bench = gap::elected(&old.log, JUMPED_EPOCH, true);
+    let mut bench = epoch_bump::elected(&old.log, JUMPED_EPOCH, true);
     bench.step(Event::WakeUp);
     assert!(matches!(
         bench.node.leader_stage,

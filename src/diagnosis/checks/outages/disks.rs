@@ -9,7 +9,7 @@ use kraftd_core::types::format::{bytes, list, span};
 
 use crate::checks::full_volume::{describe_fill, disk_of};
 use crate::checks::table::Check;
-use crate::facts::meter::Urgency as _;
+use crate::facts::poller::Urgency as _;
 use crate::facts::readings::{Disk, TopicSize};
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;
@@ -37,7 +37,7 @@ const OTHER_FILES_ADVICE: &str = "Look for the other files on the volume, but do
 
 /// Reports the disks of the active brokers that are full or filling, the fullest first.
 pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
-    let warn_percent = subject.safeguard_policy().disk_warn_percent();
+    let warn_percent = subject.protection_policy().disk_warn_percent();
     let mut notable_disks = Vec::from_iter(subject.facts.disks());
     notable_disks
         .retain(|disk| disk.is_notable(warn_percent) && subject.image().is_active(disk.broker));
@@ -264,7 +264,7 @@ fn advice_for_freeing_space(
 
 /// Reports the kraftd controllers whose volume is nearly full.
 pub(super) fn controller_disk_findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let warn_percent = subject.safeguard_policy().disk_warn_percent();
+    let warn_percent = subject.protection_policy().disk_warn_percent();
     let advice = "A controller stops if it cannot write. Enlarge the volume of its metadata log, \
                   or move other files away. Delete nothing in __cluster_metadata-0.";
 

@@ -10,7 +10,7 @@ use crate::wording::noun_with_names;
 /// Reports that new producer ids are being allocated at a sustained rate that reaches the
 /// configured warning rate.
 pub(crate) fn producer_flood_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let warn_rate = subject.safeguard_policy().producers_warn_rate();
+    let warn_rate = subject.protection_policy().producers_warn_rate();
     let mut rates = subject.timeline.producer_id_blocks.rates(subject.as_of);
     let rate = rates.find(|rate| rate.is_sustained && rate.ids_per_second >= warn_rate)?;
 

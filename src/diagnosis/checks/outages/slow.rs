@@ -4,7 +4,7 @@ use kraftd_core::types::format::list;
 use kraftd_core::types::{NodeId, NoteKind, quote};
 
 use crate::checks::table::Check;
-use crate::facts::meter::job::FOLLOWER_LATE_AFTER_MS;
+use crate::facts::poller::job::FOLLOWER_LATE_AFTER_MS;
 use crate::facts::readings::Slowness;
 use crate::facts::subject::Subject;
 use crate::facts::survey::Scope;

@@ -6,8 +6,8 @@ use kraftd_common::reason::{PortSymptom, Reason};
 use kraftd_core::image::{BrokerPhase, ConfigMap};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
+use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use crate::facts::broker::{BrokerFacts, MetadataProgress};
 use crate::facts::fact::Fact;
 use crate::facts::readings::Settings;
@@ -25,7 +25,7 @@ const PROPERTY_BYTES_MAX: usize = 500;
 
 /// Reads the configs of one broker, and detects whether a fenced broker still responds.
 #[derive(Default)]
-pub(super) struct BrokerConfigGauge {
+pub(super) struct BrokerConfigPoll {
     pub(super) settings: Fact<Settings>,
     /// Set if the broker responds although it is fenced; see
     /// [`BrokerFacts::controllers_property_if_cut_off`].
@@ -64,7 +64,7 @@ impl BrokerFacts {
     }
 }
 
-impl BrokerConfigGauge {
+impl BrokerConfigPoll {
     fn note_metadata_offset(&mut self, offset: i64) {
         let earlier_offset = self.metadata_offset.replace(offset);
         self.metadata_progress = earlier_offset.map(|earlier| MetadataProgress {
@@ -74,8 +74,8 @@ impl BrokerConfigGauge {
     }
 }
 
-impl Gauge for BrokerConfigGauge {
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+impl BrokerPoll for BrokerConfigPoll {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         // A change of a dynamic config makes the last response outdated.
         let current_configs = context.dynamic_configs();
         let last_configs = self.last_dynamic_configs.as_ref();
@@ -85,17 +85,17 @@ impl Gauge for BrokerConfigGauge {
         }
         self.last_dynamic_configs = Some(current_configs);
 
-        // A command reads the configs of the active brokers before it starts the meter, so it
+        // A command reads the configs of the active brokers before it starts the poller, so it
         // queries only fenced brokers here.
         let reads_active_broker = context.is_active() && context.options.pace == Pace::Steady;
         (reads_active_broker || context.phase == BrokerPhase::Fenced).then_some(self.next_query_at)
     }
 
-    fn start_task(&mut self, _: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, _: &PollContext<'_>) -> Option<Task> {
         Some(Task::DescribeConfigs(Question::BROKER))
     }
 
-    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &PollContext<'_>) {
         let Outcome::Configs(result) = outcome else {
             return;
         };
@@ -148,7 +148,7 @@ impl Gauge for BrokerConfigGauge {
         }
     }
 
-    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &PollContext<'_>) {
         facts.set_settings(self.settings.clone());
         facts
             .controllers_property_if_cut_off
@@ -157,7 +157,7 @@ impl Gauge for BrokerConfigGauge {
         facts.port_symptom = self.port_symptom;
     }
 
-    fn restart(&mut self, is_same_process: bool, context: &GaugeContext<'_>) {
+    fn restart(&mut self, is_same_process: bool, context: &PollContext<'_>) {
         let old = std::mem::take(self);
         if is_same_process {
             self.settings = old.settings;
@@ -174,7 +174,7 @@ impl Gauge for BrokerConfigGauge {
     /// A command waits for the first query of a fenced broker to end, because only the way in which
     /// it fails distinguishes a frozen broker from an unreachable machine. If the broker responds,
     /// the command also waits for the second response, which shows whether it gets metadata.
-    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+    fn remaining_wait(&self, context: &PollContext<'_>) -> MeasuringWait {
         let is_unanswered = self.next_query_at == Instant(0);
         let has_one_response = self.metadata_offset.is_some() && self.metadata_progress.is_none();
         if context.options.measures_response_times

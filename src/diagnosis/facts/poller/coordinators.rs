@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_common::pause::Pause;
+use kraftd_common::backoff::Backoff;
 use kraftd_common::reason::Reason;
 use kraftd_core::image::FoundPartition;
 use kraftd_core::types::java_order::string_hash;
 use kraftd_core::types::{ErrorCode, Instant};
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{GroupProbe, Outcome, Pace, Task};
+use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::fact::Fact;
 use crate::facts::layout::CONSUMER_OFFSETS_TOPIC;
@@ -77,14 +77,14 @@ impl CoordinatorError {
 
 /// Tests the group coordinator of one broker.
 #[derive(Default)]
-pub(super) struct CoordinatorGauge {
+pub(super) struct CoordinatorPoll {
     /// The present errors, by partition index.
     errors: Fact<BTreeMap<i32, CoordinatorError>>,
     next_query_at: Instant,
-    backoff: Pause,
+    backoff: Backoff,
 }
 
-impl CoordinatorGauge {
+impl CoordinatorPoll {
     /// Whether the broker returns NOT_COORDINATOR for a partition, but has not done so for long
     /// enough to be reported as stalled.
     fn has_possible_stall(&self) -> bool {
@@ -130,14 +130,14 @@ impl CoordinatorGauge {
     }
 }
 
-impl Gauge for CoordinatorGauge {
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+impl BrokerPoll for CoordinatorPoll {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         let topic = context.image.topic_by_name(CONSUMER_OFFSETS_TOPIC)?;
         (context.reads_offsets() && topic.partition_count() <= PARTITIONS_MAX)
             .then_some(self.next_query_at)
     }
 
-    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, context: &PollContext<'_>) -> Option<Task> {
         self.next_query_at = context.now.plus_ms(NOT_COORDINATOR_INTERVAL_MS);
         let partitions = context
             .image
@@ -157,7 +157,7 @@ impl Gauge for CoordinatorGauge {
         Some(Task::DescribeGroups(probes))
     }
 
-    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &PollContext<'_>) {
         let (Task::DescribeGroups(probes), Outcome::Groups(result)) = (task, outcome) else {
             return;
         };
@@ -183,7 +183,7 @@ impl Gauge for CoordinatorGauge {
         self.next_query_at = context.now.plus_ms(backoff_ms.max(period_ms));
     }
 
-    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &PollContext<'_>) {
         let Some(errors) = self.errors.value() else {
             facts.stalled_coordinators =
                 Fact::Missing(self.errors.gap().cloned().unwrap_or_default());
@@ -197,7 +197,7 @@ impl Gauge for CoordinatorGauge {
         facts.stalled_coordinators = Fact::new(stalls, incomplete_reason);
     }
 
-    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
+    fn restart(&mut self, _: bool, _: &PollContext<'_>) {
         *self = Self::default();
     }
 
@@ -205,7 +205,7 @@ impl Gauge for CoordinatorGauge {
         self.next_query_at = self.next_query_at.min(time);
     }
 
-    fn remaining_wait(&self, _: &GaugeContext<'_>) -> MeasuringWait {
+    fn remaining_wait(&self, _: &PollContext<'_>) -> MeasuringWait {
         if self.has_possible_stall() {
             MeasuringWait::Long
         } else {

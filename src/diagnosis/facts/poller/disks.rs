@@ -5,13 +5,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use kraftd_common::backoff::Backoff;
 use kraftd_common::directory::Directory;
-use kraftd_common::pause::Pause;
 use kraftd_common::reason::Reason;
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
+use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use super::trend::UsageTrend;
 use crate::facts::broker::BrokerFacts;
 use crate::facts::readings::{Disk, Spare, TopicSize};
@@ -374,11 +374,11 @@ fn fills_within(disk: &Disk, rate: i64, limit_ms: u64) -> bool {
 
 /// Measures the disk usage of one broker's log directories.
 #[derive(Default)]
-pub(super) struct DiskGauge {
+pub(super) struct DiskPoll {
     /// The online directories, by path.
     directories: BTreeMap<String, WatchedDirectory>,
     failure: Option<Reason>,
-    backoff: Pause,
+    backoff: Backoff,
     /// The last response stays valid until this time, even if a later query fails.
     valid_until: Instant,
     next_query_at: Instant,
@@ -390,7 +390,7 @@ pub(super) struct DiskGauge {
     nearly_full_volumes: Vec<Disk>,
 }
 
-impl DiskGauge {
+impl DiskPoll {
     fn has_urgent_volume(&self, warn_percent: i64) -> bool {
         self.directories
             .values()
@@ -406,7 +406,7 @@ impl DiskGauge {
         &mut self,
         mut directories: Vec<Directory>,
         with_sizes: bool,
-        context: &GaugeContext<'_>,
+        context: &PollContext<'_>,
     ) {
         let period_ms = context.query_interval_ms;
         let now = context.now;
@@ -500,12 +500,12 @@ impl DiskGauge {
     }
 }
 
-impl Gauge for DiskGauge {
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+impl BrokerPoll for DiskPoll {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         (context.is_active() && context.options.reads_disks).then_some(self.next_query_at)
     }
 
-    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, context: &PollContext<'_>) -> Option<Task> {
         // A command exits as soon as fast growth is confirmed. So it must request the topic sizes
         // while the confirmation is still pending.
         let is_confirming =
@@ -515,7 +515,7 @@ impl Gauge for DiskGauge {
         Some(Task::DescribeLogDirs { with_sizes })
     }
 
-    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &PollContext<'_>) {
         let (Task::DescribeLogDirs { with_sizes }, Outcome::Disks(result)) = (task, outcome) else {
             return;
         };
@@ -550,7 +550,7 @@ impl Gauge for DiskGauge {
         }
     }
 
-    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
         let broker = context.broker;
         let full_disks = self.nearly_full_volumes.iter().cloned();
         facts.nearly_full_disks = full_disks.map(|disk| Disk { broker, ..disk }).collect();
@@ -565,7 +565,7 @@ impl Gauge for DiskGauge {
 
     /// Discards all measurements except the list of full volumes, which can explain why the broker
     /// has stopped.
-    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
+    fn restart(&mut self, _: bool, _: &PollContext<'_>) {
         *self = Self {
             nearly_full_volumes: std::mem::take(&mut self.nearly_full_volumes),
             ..Self::default()
@@ -578,7 +578,7 @@ impl Gauge for DiskGauge {
         }
     }
 
-    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+    fn remaining_wait(&self, context: &PollContext<'_>) -> MeasuringWait {
         if !context.is_active() || !context.options.reads_disks {
             return MeasuringWait::No;
         }

@@ -8,17 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kraftd_common::backoff::Backoff;
 use kraftd_common::layers::{Description, Layers, Place, Question};
-use kraftd_common::pause::Pause;
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::controller::configs::releases::why_unreadable;
 use kraftd_core::image::{ConfigMap, ConfigResource, Image};
 use kraftd_core::keys::{self, BROKER, Key, Mode, TOPIC};
 use kraftd_core::types::{ErrorCode, Instant, NodeId};
 
 use super::defaults::{self, TopicDefaults};
-use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, Task};
+use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use crate::facts::broker::{BrokerFacts, ConfigDifference};
 use crate::facts::fact::Fact;
 use crate::facts::subject::Subject;
@@ -113,7 +113,7 @@ fn find_differences(
     topic: &str,
     described_configs: &Layers,
     offset: i64,
-    context: &GaugeContext<'_>,
+    context: &PollContext<'_>,
 ) -> Vec<ConfigDifference> {
     let resource_type = if topic.is_empty() { BROKER } else { TOPIC };
 
@@ -178,7 +178,7 @@ struct TrackedDifferences {
 
 /// Compares the effective configs of one broker with the metadata log.
 #[derive(Default)]
-pub(super) struct EffectiveConfigGauge {
+pub(super) struct EffectiveConfigPoll {
     /// The confirmed and unconfirmed differences, by topic name. The empty name is for the
     /// broker-level configs.
     differences_by_topic: BTreeMap<String, TrackedDifferences>,
@@ -199,12 +199,12 @@ pub(super) struct EffectiveConfigGauge {
     /// Whether the broker has denied DESCRIBE_CONFIGS on a topic in the latest scan of its topics.
     has_denied_topic: bool,
     failure: Option<Reason>,
-    backoff: Pause,
+    backoff: Backoff,
     backoff_until: Instant,
 }
 
-impl EffectiveConfigGauge {
-    fn is_enabled(context: &GaugeContext<'_>) -> bool {
+impl EffectiveConfigPoll {
+    fn is_enabled(context: &PollContext<'_>) -> bool {
         context.is_active()
             && context.options.compares_effective_configs
             && context.metadata_offset.is_some()
@@ -212,7 +212,7 @@ impl EffectiveConfigGauge {
 
     /// Takes the next batch of topics to query from the queue. If the queue is empty, first refills
     /// it with the topics that have a replica on the broker.
-    fn take_next_topics(&mut self, context: &GaugeContext<'_>) -> Vec<String> {
+    fn take_next_topics(&mut self, context: &PollContext<'_>) -> Vec<String> {
         if self.topic_queue.is_empty() {
             let partitions = context
                 .image
@@ -293,7 +293,7 @@ impl EffectiveConfigGauge {
         name: &str,
         differences: Vec<ConfigDifference>,
         offset: i64,
-        context: &GaugeContext<'_>,
+        context: &PollContext<'_>,
     ) {
         let previous_suspect = self.differences_by_topic.remove(name);
         let is_full = self.differences_by_topic.len() >= DIFFERENCES_MAX && !name.is_empty();
@@ -336,7 +336,7 @@ impl EffectiveConfigGauge {
         &mut self,
         question: &Question,
         answer: &Description,
-        context: &GaugeContext<'_>,
+        context: &PollContext<'_>,
     ) {
         let offset = answer.offset;
 
@@ -384,12 +384,12 @@ impl EffectiveConfigGauge {
     }
 
     /// Why the list of confirmed differences may be incomplete.
-    fn incomplete_reason(&self, context: &GaugeContext<'_>) -> Option<Reason> {
+    fn incomplete_reason(&self, context: &PollContext<'_>) -> Option<Reason> {
         let other_reason = |explanation: &str| Reason::Other(explanation.to_owned());
         if let Some(failure) = &self.failure {
             Some(failure.clone())
         } else if self.has_denied_topic {
-            Some(Reason::Denied(Right::DescribeTopicConfigs))
+            Some(Reason::Denied(Permission::DescribeTopicConfigs))
         } else if let Some(denial) = context.hidden_topics_gap() {
             Some(denial)
         } else if !self.has_scanned_all_topics {
@@ -404,11 +404,11 @@ impl EffectiveConfigGauge {
     }
 }
 
-impl Gauge for EffectiveConfigGauge {
+impl BrokerPoll for EffectiveConfigPoll {
     /// Reports the time 0 if the broker-level configs or an unconfirmed difference are due. The
-    /// meter starts the oldest query first, so those queries overtake the topic scans of all
+    /// poller starts the oldest query first, so those queries overtake the topic scans of all
     /// brokers.
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         let current_configs = context.dynamic_configs();
         if current_configs != self.last_dynamic_configs {
             self.last_dynamic_configs = current_configs;
@@ -435,7 +435,7 @@ impl Gauge for EffectiveConfigGauge {
         (Self::is_enabled(context) && self.backoff_until <= context.now).then_some(due_at)
     }
 
-    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, context: &PollContext<'_>) -> Option<Task> {
         // Ask with synonyms, because only they show the static value that a dynamic config
         // overrides.
         if self.lacks_broker_defaults() {
@@ -466,7 +466,7 @@ impl Gauge for EffectiveConfigGauge {
         }))
     }
 
-    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &PollContext<'_>) {
         let (Task::DescribeConfigs(question), Outcome::Configs(result)) = (task, outcome) else {
             return;
         };
@@ -477,7 +477,7 @@ impl Gauge for EffectiveConfigGauge {
         let mut topic_results = result.iter().flat_map(|answer| answer.topics.values());
         let is_denied = context.options.pace == Pace::Steady
             && topic_results.any(|topic| matches!(topic, Err(ErrorCode::TopicAuthorizationFailed)));
-        let denial = is_denied.then_some(Reason::Denied(Right::DescribeTopicConfigs));
+        let denial = is_denied.then_some(Reason::Denied(Permission::DescribeTopicConfigs));
         let failure = self.failure.as_ref().or(denial.as_ref());
         self.backoff_until = context.now.plus_ms(self.backoff.after_ms(failure, 0));
 
@@ -487,7 +487,7 @@ impl Gauge for EffectiveConfigGauge {
         }
     }
 
-    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
         if Self::is_enabled(context) {
             let confirmed_suspects = self
                 .differences_by_topic
@@ -502,7 +502,7 @@ impl Gauge for EffectiveConfigGauge {
         }
     }
 
-    fn restart(&mut self, _: bool, context: &GaugeContext<'_>) {
+    fn restart(&mut self, _: bool, context: &PollContext<'_>) {
         *self = Self {
             backoff_until: context.now.plus_ms(SETTLE_DELAY_MS),
             ..Self::default()
@@ -513,7 +513,7 @@ impl Gauge for EffectiveConfigGauge {
         self.backoff_until = self.backoff_until.min(time);
     }
 
-    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+    fn remaining_wait(&self, context: &PollContext<'_>) -> MeasuringWait {
         if !Self::is_enabled(context) || self.failure.is_some() {
             MeasuringWait::No
         } else if self.has_unconfirmed_difference() {

@@ -1,4 +1,4 @@
-//! The broker queries that a meter asks its caller to run, and their outcomes, as plain data.
+//! The broker queries that a poller asks its caller to run, and their outcomes, as plain data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Question};
 use kraftd_common::reason::Reason;
-use kraftd_core::controller::safeguards::queried_partition;
+use kraftd_core::controller::protections::queried_partition;
 use kraftd_core::image::{BrokerPhase, FoundPartition, PartitionKey};
 use kraftd_core::records::PartitionRecord;
 use kraftd_core::types::log_end::QueriedPartition;
@@ -14,15 +14,15 @@ use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
 use crate::facts::readings::Stall;
 
-/// The interval between two calls of [`super::Meter::start_due_jobs`].
+/// The interval between two calls of [`super::BrokerPoller::start_due_jobs`].
 pub const TICK_MS: u64 = 250;
 /// A follower counts as late if it still lacks a message this long after the message was seen in
 /// the leader's log.
 pub const FOLLOWER_LATE_AFTER_MS: u64 = 40;
 
-/// The options of a meter: which facts it measures, and how often it queries the brokers.
+/// The options of a poller: which facts it measures, and how often it queries the brokers.
 #[derive(Clone, Debug)]
-pub struct MeterOptions {
+pub struct PollerOptions {
     pub pace: Pace,
     /// Whether to query the log directories. A query of a hung disk blocks a thread of the broker,
     /// so set this only if the result is needed.
@@ -30,17 +30,17 @@ pub struct MeterOptions {
     pub reads_log_ends: bool,
     pub compares_effective_configs: bool,
     pub measures_response_times: bool,
-    /// Whether the meter connects through a listener that the user has named. Clients are assumed
+    /// Whether the poller connects through a listener that the user has named. Clients are assumed
     /// to use that listener too.
     pub uses_client_listener: bool,
-    /// Whether the listener uses TLS. If so, the meter opens new connections, because only a new
+    /// Whether the listener uses TLS. If so, the poller opens new connections, because only a new
     /// handshake shows a broker's current certificate.
     pub has_tls: bool,
     /// The only topic that the user has asked about, if there is one.
     pub topic: Option<String>,
 }
 
-impl Default for MeterOptions {
+impl Default for PollerOptions {
     fn default() -> Self {
         Self {
             pace: Pace::Steady,
@@ -55,7 +55,7 @@ impl Default for MeterOptions {
     }
 }
 
-/// How often a meter queries the brokers.
+/// How often a poller queries the brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
     /// A low query rate, for a controller or an observer. They measure continuously, so their query
@@ -82,7 +82,7 @@ pub struct Job {
     pub broker: i32,
     pub epoch: BrokerEpoch,
     pub(super) phase: BrokerPhase,
-    /// Identifies the gauge that gets the outcome. At most one job runs for each broker and slot.
+    /// Identifies the poll that gets the outcome. At most one job runs for each broker and slot.
     pub(super) slot: usize,
     pub task: Task,
 }

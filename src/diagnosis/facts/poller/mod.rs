@@ -1,26 +1,27 @@
 //! Queries the brokers for what the metadata does not show: disk usage, slow brokers, the progress
 //! of followers, and fenced brokers that are still running. The controller, the observer and the
-//! commands all use the same [`Meter`].
+//! commands all use the same [`BrokerPoller`].
 //!
-//! The meter does no I/O. [`Meter::start_due_jobs`] returns queries as jobs, the caller runs them,
-//! and [`Meter::handle_outcome`] takes their results. A *gauge* measures one kind of fact at one
-//! broker. Each type of gauge has its own file, and is listed in the `gauges!` call below.
+//! The poller does no I/O. [`BrokerPoller::start_due_jobs`] returns queries as jobs, the caller
+//! runs them, and [`BrokerPoller::handle_outcome`] takes their results. A *poll* measures one kind
+//! of fact at one broker. Each type of poll has its own file, and is listed in the `polls!` call
+//! below.
 //!
 //! A measurement belongs to one run of a broker, and a failure of its port to one outage. A new
-//! epoch or phase restarts the gauges, and the facts name their [`BrokerRun`], so that no copy of
+//! epoch or phase restarts the polls, and the facts name their [`BrokerRun`], so that no copy of
 //! them outlives it. `outage.rs` ends the failures.
 
+mod broker_configs;
 mod catch_up;
 mod coordinators;
 pub(crate) mod defaults;
 pub(crate) mod disks;
-mod entrance;
-mod file;
-mod gauge;
-pub mod in_force;
+pub mod effective_configs;
 pub mod job;
 mod lateness;
+mod new_connections;
 mod outage;
+mod poll;
 mod replication;
 mod responses;
 mod service;
@@ -30,7 +31,7 @@ mod visits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_common::pause::Pause;
+use kraftd_common::backoff::Backoff;
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::keys::MIN_ISR;
 use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
@@ -38,11 +39,11 @@ use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 pub(crate) use self::catch_up::FOLLOWER_STUCK_AFTER_MS;
 pub(crate) use self::coordinators::PROBE_GROUP_PREFIX;
 pub use self::disks::Urgency;
-use self::gauge::{Gauge, GaugeContext, HighestConfigs};
-pub use self::gauge::{MeasuringWait, MeterInput};
-use self::job::{Job, MeterOptions, Outcome, Pace};
+use self::job::{Job, Outcome, Pace, PollerOptions};
 use self::outage::PortOutage;
-use self::replication::ReplicationGauge;
+use self::poll::{BrokerPoll, HighestConfigs, PollContext};
+pub use self::poll::{MeasuringWait, PollerInput};
+use self::replication::ReplicationPoll;
 pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
 pub(super) use self::visits::BROKERS_FOR_COMPARISON_MIN;
@@ -52,61 +53,61 @@ use super::settings::TRANSACTION_MAX_TIMEOUT;
 
 /// The most jobs that run at once, which limits the number of sockets.
 const RUNNING_JOBS_MAX: usize = 48;
-/// After this many query results in which a topic was denied, the meter suspends its offset queries
-/// for a while, because a broker logs each denial.
+/// After this many query results in which a topic was denied, the poller suspends its offset
+/// queries for a while, because a broker logs each denial.
 const DENIALS_BEFORE_BACKOFF: usize = 3;
 
-macro_rules! gauges {
-    ($($name:ident: $gauge:ty,)*) => {
-        /// The gauges of one broker, each of which measures one kind of fact.
+macro_rules! polls {
+    ($($name:ident: $poll:ty,)*) => {
+        /// The polls of one broker, each of which measures one kind of fact.
         #[derive(Default)]
-        struct Gauges { $($name: $gauge,)* }
+        struct Polls { $($name: $poll,)* }
 
-        const GAUGE_COUNT: usize = [$(stringify!($name)),*].len();
+        const POLL_COUNT: usize = [$(stringify!($name)),*].len();
 
-        impl Gauges {
-            fn all(&self) -> [&dyn Gauge; GAUGE_COUNT] {
+        impl Polls {
+            fn all(&self) -> [&dyn BrokerPoll; POLL_COUNT] {
                 [$(&self.$name),*]
             }
 
-            fn all_mut(&mut self) -> [&mut dyn Gauge; GAUGE_COUNT] {
+            fn all_mut(&mut self) -> [&mut dyn BrokerPoll; POLL_COUNT] {
                 [$(&mut self.$name),*]
             }
         }
     };
 }
 
-// `ReplicationGauge` is not in this list of per-broker gauges. It compares the brokers with each
+// `ReplicationPoll` is not in this list of per-broker polls. It compares the brokers with each
 // other, so there is only one instance for the whole cluster.
-gauges! {
-    configs: file::BrokerConfigGauge,
-    entrance: entrance::NewConnectionGauge,
-    disks: disks::DiskGauge,
-    coordinators: coordinators::CoordinatorGauge,
-    transactions: transactions::TransactionGauge,
-    in_force: in_force::EffectiveConfigGauge,
-    responses: responses::ResponseTimeGauge,
-    service: service::ServiceGauge,
+polls! {
+    configs: broker_configs::BrokerConfigPoll,
+    entrance: new_connections::NewConnectionPoll,
+    disks: disks::DiskPoll,
+    coordinators: coordinators::CoordinatorPoll,
+    transactions: transactions::TransactionPoll,
+    in_force: effective_configs::EffectiveConfigPoll,
+    responses: responses::ResponseTimePoll,
+    service: service::ServicePoll,
 }
 
-/// The gauges of one broker, with the broker epoch and phase to which their measurements belong.
+/// The polls of one broker, with the broker epoch and phase to which their measurements belong.
 struct MeteredBroker {
     epoch: BrokerEpoch,
     phase: BrokerPhase,
-    gauges: Gauges,
+    polls: Polls,
     outage: PortOutage,
 }
 
-/// The state that the gauges of all brokers share.
+/// The state that the polls of all brokers share.
 #[derive(Default)]
 struct SharedState {
-    options: MeterOptions,
-    replication: ReplicationGauge,
+    options: PollerOptions,
+    replication: ReplicationPoll,
     /// The topics on which the principal lacks DESCRIBE.
     hidden_topics: BTreeSet<Uuid>,
     /// The number of query results in which a topic was denied, since the last reset.
     denial_count: usize,
-    denial_backoff: Pause,
+    denial_backoff: Backoff,
     /// When `denial_count` and `hidden_topics` are reset, so that the denied topics are queried
     /// again.
     denials_expire_at: Instant,
@@ -116,12 +117,12 @@ struct SharedState {
 impl SharedState {
     fn context<'a>(
         &'a self,
-        input: MeterInput<'a>,
+        input: PollerInput<'a>,
         broker: i32,
         phase: BrokerPhase,
-    ) -> GaugeContext<'a> {
+    ) -> PollContext<'a> {
         let broker_count = input.image.brokers().len();
-        GaugeContext {
+        PollContext {
             image: input.image,
             metadata_offset: input.metadata_offset,
             warn_percent: input.warn_percent,
@@ -153,20 +154,20 @@ impl SharedState {
 
 /// Schedules the queries of all brokers, and turns their results into facts. It does no I/O.
 #[derive(Default)]
-pub struct Meter {
+pub struct BrokerPoller {
     shared_state: SharedState,
     brokers: BTreeMap<i32, MeteredBroker>,
     /// The jobs that are running, each as its broker id, broker epoch and [`Job::slot`].
     running_jobs: BTreeSet<(i32, BrokerEpoch, usize)>,
-    /// For each type of gauge, the earliest time at which it may query any broker again; see
-    /// [`Gauge::min_query_spacing_ms`].
-    next_query_at: [Instant; GAUGE_COUNT],
+    /// For each type of poll, the earliest time at which it may query any broker again; see
+    /// [`BrokerPoll::min_query_spacing_ms`].
+    next_query_at: [Instant; POLL_COUNT],
 }
 
-impl Meter {
-    /// Creates a meter whose clock starts at 0. `denied_topics` are the topics on which the
+impl BrokerPoller {
+    /// Creates a poller whose clock starts at 0. `denied_topics` are the topics on which the
     /// principal is already known to lack DESCRIBE.
-    pub fn new(plan: MeterOptions, denied_topics: BTreeSet<Uuid>) -> Self {
+    pub fn new(plan: PollerOptions, denied_topics: BTreeSet<Uuid>) -> Self {
         Self {
             shared_state: SharedState {
                 options: plan,
@@ -188,14 +189,14 @@ impl Meter {
                 .query_interval_ms(self.brokers.len()),
         );
         let brokers = self.brokers.values_mut();
-        for gauge in brokers.flat_map(|metered_broker| metered_broker.gauges.all_mut()) {
-            gauge.retry_by(retry_deadline);
+        for poll in brokers.flat_map(|metered_broker| metered_broker.polls.all_mut()) {
+            poll.retry_by(retry_deadline);
         }
     }
 
-    /// Updates the set of measured brokers to match the metadata image. Restarts the gauges of each
+    /// Updates the set of measured brokers to match the metadata image. Restarts the polls of each
     /// broker whose epoch or phase has changed.
-    fn update_brokers_from_image(&mut self, input: MeterInput<'_>) {
+    fn update_brokers_from_image(&mut self, input: PollerInput<'_>) {
         let image = input.image;
         let is_first_image = self.brokers.is_empty();
         if self.brokers.len() > image.brokers().len() {
@@ -214,7 +215,7 @@ impl Meter {
             let metered_broker = self.brokers.entry(id).or_insert_with(|| MeteredBroker {
                 epoch,
                 phase,
-                gauges: Gauges::default(),
+                polls: Polls::default(),
                 outage: PortOutage::default(),
             });
 
@@ -222,8 +223,8 @@ impl Meter {
             if is_new || !is_same_process || metered_broker.phase != phase {
                 self.shared_state.replication.restart(id, input.now);
                 let context = self.shared_state.context(input, id, phase);
-                for gauge in metered_broker.gauges.all_mut() {
-                    gauge.restart(is_same_process, &context);
+                for poll in metered_broker.polls.all_mut() {
+                    poll.restart(is_same_process, &context);
                 }
                 metered_broker.epoch = epoch;
                 metered_broker.phase = phase;
@@ -234,7 +235,7 @@ impl Meter {
 
     /// Starts the jobs that are due, and returns them for the caller to run. Call this every
     /// [`job::TICK_MS`].
-    pub fn start_due_jobs(&mut self, input: MeterInput<'_>) -> Vec<Job> {
+    pub fn start_due_jobs(&mut self, input: PollerInput<'_>) -> Vec<Job> {
         self.update_brokers_from_image(input);
         if self.shared_state.denial_count > 0 && input.now > self.shared_state.denials_expire_at {
             self.shared_state.forget_denials();
@@ -247,8 +248,8 @@ impl Meter {
             let context = self
                 .shared_state
                 .context(input, broker, metered_broker.phase);
-            for (slot, gauge) in metered_broker.gauges.all_mut().into_iter().enumerate() {
-                let due_at = gauge.poll_due_time(&context);
+            for (slot, poll) in metered_broker.polls.all_mut().into_iter().enumerate() {
+                let due_at = poll.poll_due_time(&context);
                 if let Some(due_at) = due_at
                     && due_at <= context.now
                     && !self
@@ -264,14 +265,14 @@ impl Meter {
         // that has been due longest goes first.
         due_queries.sort_unstable();
         for (_, slot, broker) in due_queries {
-            jobs.extend(self.start_gauge_job(broker, slot, input));
+            jobs.extend(self.start_poll_job(broker, slot, input));
         }
         jobs
     }
 
-    /// Starts the next query of the gauge with index `slot`. Returns `None` if too many jobs are
-    /// running, if this type of gauge has sent a query too recently, or if it has nothing to ask.
-    fn start_gauge_job(&mut self, broker: i32, slot: usize, input: MeterInput<'_>) -> Option<Job> {
+    /// Starts the next query of the poll with index `slot`. Returns `None` if too many jobs are
+    /// running, if this type of poll has sent a query too recently, or if it has nothing to ask.
+    fn start_poll_job(&mut self, broker: i32, slot: usize, input: PollerInput<'_>) -> Option<Job> {
         if self.running_jobs.len() >= RUNNING_JOBS_MAX || input.now < self.next_query_at[slot] {
             return None;
         }
@@ -280,11 +281,11 @@ impl Meter {
         let context = self
             .shared_state
             .context(input, broker, metered_broker.phase);
-        let gauge = &mut *metered_broker.gauges.all_mut()[slot];
-        let task = gauge.start_task(&context)?;
+        let poll = &mut *metered_broker.polls.all_mut()[slot];
+        let task = poll.start_task(&context)?;
 
         if context.options.pace == Pace::Steady {
-            self.next_query_at[slot] = context.now.plus_ms(gauge.min_query_spacing_ms());
+            self.next_query_at[slot] = context.now.plus_ms(poll.min_query_spacing_ms());
         }
         self.running_jobs
             .insert((broker, metered_broker.epoch, slot));
@@ -298,7 +299,7 @@ impl Meter {
     }
 
     /// Starts the queries of log end offsets that find slow and lagging followers.
-    fn start_replication_jobs(&mut self, input: MeterInput<'_>) -> Vec<Job> {
+    fn start_replication_jobs(&mut self, input: PollerInput<'_>) -> Vec<Job> {
         let shared = &mut self.shared_state;
         if !shared.options.reads_log_ends || shared.denial_count >= DENIALS_BEFORE_BACKOFF {
             return Vec::new();
@@ -317,9 +318,9 @@ impl Meter {
                 continue;
             }
 
-            // A broker runs one job for each slot. The gauges use the slots below `GAUGE_COUNT`,
+            // A broker runs one job for each slot. The polls use the slots below `POLL_COUNT`,
             // and the two kinds of replication task use the next two.
-            let slot = GAUGE_COUNT + usize::from(matches!(task, job::Task::MeasureLag(_)));
+            let slot = POLL_COUNT + usize::from(matches!(task, job::Task::MeasureLag(_)));
             let epoch = metered_broker.epoch;
             let is_slot_free = self.running_jobs.insert((broker, epoch, slot));
             if is_slot_free {
@@ -336,11 +337,11 @@ impl Meter {
     }
 
     /// Processes the outcome of a job that [`Self::start_due_jobs`] has returned.
-    pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, input: MeterInput<'_>) {
+    pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, input: PollerInput<'_>) {
         self.running_jobs.remove(&(job.broker, job.epoch, job.slot));
 
         // Ignore the outcome if the broker has unregistered or has a new epoch or phase. The
-        // gauge that has asked was then restarted, and the outcome describes the time before.
+        // poll that has asked was then restarted, and the outcome describes the time before.
         let Some(metered_broker) = self.brokers.get_mut(&job.broker) else {
             return;
         };
@@ -352,8 +353,8 @@ impl Meter {
         let has_recovered = metered_broker.outage.record(&outcome);
         if has_recovered {
             self.shared_state.replication.forget_failure(job.broker);
-            for gauge in metered_broker.gauges.all_mut() {
-                gauge.retry_by(input.now);
+            for poll in metered_broker.polls.all_mut() {
+                poll.retry_by(input.now);
             }
         }
 
@@ -362,12 +363,12 @@ impl Meter {
         }
 
         let has_configs = matches!(outcome, Outcome::Configs(_));
-        match metered_broker.gauges.all_mut().into_iter().nth(job.slot) {
-            Some(gauge) => {
+        match metered_broker.polls.all_mut().into_iter().nth(job.slot) {
+            Some(poll) => {
                 let context = self
                     .shared_state
                     .context(input, job.broker, metered_broker.phase);
-                gauge.handle_outcome(job.task, outcome, &context);
+                poll.handle_outcome(job.task, outcome, &context);
             }
             None => self
                 .shared_state
@@ -382,7 +383,7 @@ impl Meter {
     fn highest_configs(&self) -> HighestConfigs {
         let brokers = self.brokers.values();
         let all_settings =
-            brokers.filter_map(|metered_broker| metered_broker.gauges.configs.settings.value());
+            brokers.filter_map(|metered_broker| metered_broker.polls.configs.settings.value());
         let highest_value_of = |key| {
             let values = all_settings
                 .clone()
@@ -401,32 +402,32 @@ impl Meter {
     /// command need not confirm slow or stuck followers itself.
     pub fn remaining_wait(
         &self,
-        input: MeterInput<'_>,
+        input: PollerInput<'_>,
         has_leader_measured: bool,
     ) -> MeasuringWait {
-        let gauge_waits = self.brokers.iter().flat_map(|(&broker, metered_broker)| {
+        let poll_waits = self.brokers.iter().flat_map(|(&broker, metered_broker)| {
             let context = self
                 .shared_state
                 .context(input, broker, metered_broker.phase);
             metered_broker
-                .gauges
+                .polls
                 .all()
-                .map(|gauge| gauge.remaining_wait(&context))
+                .map(|poll| poll.remaining_wait(&context))
         });
         let replication_wait = self
             .shared_state
             .replication
             .remaining_wait(input.now, has_leader_measured);
         let job_wait = (!self.running_jobs.is_empty()).then_some(MeasuringWait::Briefly);
-        gauge_waits
+        poll_waits
             .chain(job_wait)
             .fold(replication_wait, MeasuringWait::max)
     }
 
     /// Computes the facts about each broker from all query results so far.
-    pub fn facts(&self, input: MeterInput<'_>) -> Brokers {
-        let replication_gauge = &self.shared_state.replication;
-        let mut replications = replication_gauge.results(input.image, input.now);
+    pub fn facts(&self, input: PollerInput<'_>) -> Brokers {
+        let replication_poll = &self.shared_state.replication;
+        let mut replications = replication_poll.results(input.image, input.now);
         let mut brokers = Brokers::new();
         let mut slowest_response_ms = BTreeMap::new();
 
@@ -445,20 +446,17 @@ impl Meter {
                 measured_for_ms: context.now.0.max(1),
                 ..BrokerFacts::default()
             };
-            for gauge in metered_broker.gauges.all() {
-                gauge.add_to_facts(&mut facts, &context);
+            for poll in metered_broker.polls.all() {
+                poll.add_to_facts(&mut facts, &context);
             }
             if context.reads_offsets() {
                 let replication = replications.remove(&broker).unwrap_or_default();
-                facts.replication = Fact::new(replication, replication_gauge.gap(&context));
+                facts.replication = Fact::new(replication, replication_poll.gap(&context));
             }
             metered_broker.outage.update_failures(&mut facts);
             brokers.insert(broker, facts);
 
-            if let Some(response_ms) = metered_broker
-                .gauges
-                .responses
-                .slowest_response_ms(&context)
+            if let Some(response_ms) = metered_broker.polls.responses.slowest_response_ms(&context)
             {
                 slowest_response_ms.insert(broker, response_ms);
             }

@@ -6,8 +6,8 @@ use kraftd_common::certificate::{Handshake, Validity};
 use kraftd_common::reason::{CallStep, Reason};
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext};
 use super::job::{Outcome, Task};
+use super::poll::{BrokerPoll, PollContext};
 use crate::facts::broker::BrokerFacts;
 
 /// The interval between two test connections. It is long because each connection costs the broker a
@@ -17,7 +17,7 @@ const RETRY_INTERVAL_MS: u64 = 5_000;
 
 /// Periodically opens a new connection to one broker, to test the listener and its certificate.
 #[derive(Default)]
-pub(super) struct NewConnectionGauge {
+pub(super) struct NewConnectionPoll {
     /// The result of the last connection attempt. A failure is stored only if the attempt before it
     /// has failed too.
     result: Option<Result<Handshake, Reason>>,
@@ -42,17 +42,17 @@ impl BrokerFacts {
     }
 }
 
-impl Gauge for NewConnectionGauge {
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+impl BrokerPoll for NewConnectionPoll {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         (context.is_active() && (context.options.uses_client_listener || context.options.has_tls))
             .then_some(self.next_query_at)
     }
 
-    fn start_task(&mut self, _: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, _: &PollContext<'_>) -> Option<Task> {
         Some(Task::Connect)
     }
 
-    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &PollContext<'_>) {
         let Outcome::Connected(result) = outcome else {
             return;
         };
@@ -77,7 +77,7 @@ impl Gauge for NewConnectionGauge {
         }
     }
 
-    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
         if context.is_active()
             && let Some(result) = &self.result
         {
@@ -85,7 +85,7 @@ impl Gauge for NewConnectionGauge {
         }
     }
 
-    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
+    fn restart(&mut self, _: bool, _: &PollContext<'_>) {
         *self = Self::default();
     }
 

@@ -1,8 +1,8 @@
-//! Tracks whether the port of a broker responds, from the queries of all gauges.
+//! Tracks whether the port of a broker responds, from the queries of all polls.
 //!
-//! A gauge remembers its last failure until its next query, which can be minutes away, or never
+//! A poll remembers its last failure until its next query, which can be minutes away, or never
 //! come. A failure of the port belongs to one outage, though. So any response ends it for all
-//! gauges, and during an outage they all show its latest cause.
+//! polls, and during an outage they all show its latest cause.
 
 use kraftd_common::reason::Reason;
 
@@ -21,7 +21,7 @@ impl PortOutage {
     /// Records what `outcome` shows of the port. Returns whether it has ended an outage.
     pub(super) fn record(&mut self, outcome: &Outcome) -> bool {
         let has_responded = match (outcome, outcome.failure()) {
-            // A port can turn new connections away and still serve the open ones. Only the gauge of
+            // A port can turn new connections away and still serve the open ones. Only the poll of
             // new connections can tell when that ends.
             (Outcome::Connected(Err(_)), _) => false,
             // A request that has timed out also yields a response time.

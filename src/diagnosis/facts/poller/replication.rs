@@ -8,9 +8,9 @@ use kraftd_core::image::Image;
 use kraftd_core::types::{Instant, Uuid};
 
 use super::catch_up::CatchUpTracker;
-use super::gauge::{GaugeContext, MeasuringWait, MeterInput};
 use super::job::{Job, Outcome, Pace, Task};
 use super::lateness::LatenessTracker;
+use super::poll::{MeasuringWait, PollContext, PollerInput};
 use super::visits::LeaderSampler;
 use crate::facts::broker::Replication;
 
@@ -30,14 +30,14 @@ struct QueryState {
 
 /// Measures the replication of all brokers.
 #[derive(Default)]
-pub(super) struct ReplicationGauge {
+pub(super) struct ReplicationPoll {
     query_states: BTreeMap<i32, QueryState>,
     leader_sampler: LeaderSampler,
     lateness: LatenessTracker,
     catch_up: CatchUpTracker,
 }
 
-impl ReplicationGauge {
+impl ReplicationPoll {
     pub(super) fn restart(&mut self, broker: i32, now: Instant) {
         let state = QueryState {
             warm_up_ends_at: now.plus_ms(WARM_UP_MS),
@@ -59,7 +59,7 @@ impl ReplicationGauge {
 
     pub(super) fn next_tasks(
         &mut self,
-        MeterInput { image, now, .. }: MeterInput<'_>,
+        PollerInput { image, now, .. }: PollerInput<'_>,
         pace: Pace,
         hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<(i32, Task)> {
@@ -135,7 +135,7 @@ impl ReplicationGauge {
     }
 
     /// Why the results may be incomplete for `context.broker`.
-    pub(super) fn gap(&self, context: &GaugeContext<'_>) -> Option<Reason> {
+    pub(super) fn gap(&self, context: &PollContext<'_>) -> Option<Reason> {
         let state = self.query_states.get(&context.broker);
         let failure = state.and_then(|state| state.failure.clone());
         failure.or_else(|| context.hidden_topics_gap())

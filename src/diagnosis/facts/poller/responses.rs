@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 use kraftd_common::reason::Reason;
 use kraftd_core::types::Instant;
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, Pace, TICK_MS, Task};
+use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use super::replication::WARM_UP_MS;
 use crate::facts::broker::{BrokerFacts, Brokers, SlowResponse};
 use crate::facts::fact::Fact;
@@ -38,7 +38,7 @@ struct PendingRequest {
 
 /// Measures the response times of one broker.
 #[derive(Default)]
-pub(super) struct ResponseTimeGauge {
+pub(super) struct ResponseTimePoll {
     samples: VecDeque<Sample>,
     pending_request: Option<PendingRequest>,
     failure: Option<Reason>,
@@ -71,9 +71,9 @@ pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap
     }
 }
 
-impl ResponseTimeGauge {
+impl ResponseTimePoll {
     /// The duration of the broker's slowest recent response. `None` without a recent response.
-    pub(super) fn slowest_response_ms(&self, context: &GaugeContext<'_>) -> Option<u64> {
+    pub(super) fn slowest_response_ms(&self, context: &PollContext<'_>) -> Option<u64> {
         let recent_samples = self
             .samples
             .iter()
@@ -83,7 +83,7 @@ impl ResponseTimeGauge {
 }
 
 impl Sample {
-    fn is_recent(&self, context: &GaugeContext<'_>) -> bool {
+    fn is_recent(&self, context: &PollContext<'_>) -> bool {
         context.now.since(self.time) < SAMPLE_WINDOW_MS.max(3 * context.query_interval_ms)
     }
 }
@@ -97,7 +97,7 @@ impl PendingRequest {
     }
 }
 
-fn interval_ms(context: &GaugeContext<'_>) -> u64 {
+fn interval_ms(context: &PollContext<'_>) -> u64 {
     match context.options.pace {
         Pace::Steady => context.query_interval_ms,
         // A command sends requests as often as `QUICK_REQUESTS_PER_TICK` allows, so that its short
@@ -106,8 +106,8 @@ fn interval_ms(context: &GaugeContext<'_>) -> u64 {
     }
 }
 
-impl Gauge for ResponseTimeGauge {
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+impl BrokerPoll for ResponseTimePoll {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         if let Some(pending) = &mut self.pending_request {
             pending.update_waited_time(context.now);
         }
@@ -117,7 +117,7 @@ impl Gauge for ResponseTimeGauge {
             .then_some(self.next_query_at)
     }
 
-    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, context: &PollContext<'_>) -> Option<Task> {
         self.pending_request = Some(PendingRequest {
             last_tick: context.now,
             waited_ms: 0,
@@ -125,7 +125,7 @@ impl Gauge for ResponseTimeGauge {
         Some(Task::MeasureResponseTime)
     }
 
-    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, _: Task, outcome: Outcome, context: &PollContext<'_>) {
         let Some(mut pending) = self.pending_request.take() else {
             return;
         };
@@ -153,14 +153,14 @@ impl Gauge for ResponseTimeGauge {
 
     /// Marks the response time as missing. [`add_slow_responses`] overwrites that afterwards if the
     /// broker has responded recently.
-    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
         if context.options.measures_response_times && context.is_active() {
             let reason = self.failure.clone().unwrap_or(Reason::Unanswered);
             facts.slow_response = Fact::Missing(reason);
         }
     }
 
-    fn restart(&mut self, _: bool, context: &GaugeContext<'_>) {
+    fn restart(&mut self, _: bool, context: &PollContext<'_>) {
         *self = Self {
             warm_up_ends_at: context.now.plus_ms(WARM_UP_MS),
             ..Self::default()
@@ -171,7 +171,7 @@ impl Gauge for ResponseTimeGauge {
         self.next_query_at = self.next_query_at.min(time);
     }
 
-    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+    fn remaining_wait(&self, context: &PollContext<'_>) -> MeasuringWait {
         let Some(pending) = &self.pending_request else {
             return MeasuringWait::No;
         };

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::{Instant, PartitionId};
 
-use super::gauge::{Gauge, GaugeContext, MeasuringWait};
 use super::job::{Outcome, OwnTopic, Task};
+use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use crate::facts::broker::{BrokerFacts, Service};
 use crate::facts::fact::Fact;
 use crate::facts::listed::PartitionName;
@@ -18,7 +18,7 @@ const SAMPLE_PARTITIONS: usize = 1_000;
 
 /// Reads the Metadata response of one fenced broker.
 #[derive(Default)]
-pub(super) struct ServiceGauge {
+pub(super) struct ServicePoll {
     service: Fact<Service>,
     /// Whether the broker has responded to the last query.
     has_responded: bool,
@@ -26,7 +26,7 @@ pub(super) struct ServiceGauge {
 }
 
 /// A sample of the topics that have an offline partition with a replica on the broker.
-fn offline_topics(context: &GaugeContext<'_>) -> Vec<String> {
+fn offline_topics(context: &PollContext<'_>) -> Vec<String> {
     let partitions = context.image.partitions_without_leader();
 
     let mut names = BTreeSet::new();
@@ -43,7 +43,7 @@ fn offline_topics(context: &GaugeContext<'_>) -> Vec<String> {
 }
 
 /// Compares the broker's own view of `topics` with the metadata.
-fn service_in(topics: Vec<OwnTopic>, context: &GaugeContext<'_>) -> Fact<Service> {
+fn service_in(topics: Vec<OwnTopic>, context: &PollContext<'_>) -> Fact<Service> {
     let mut service = Service::new();
     let mut gap = None;
     for own_topic in topics {
@@ -51,7 +51,7 @@ fn service_in(topics: Vec<OwnTopic>, context: &GaugeContext<'_>) -> Fact<Service
             continue;
         };
         if own_topic.is_denied {
-            gap = Some(Reason::Denied(Right::DescribeTopics));
+            gap = Some(Reason::Denied(Permission::DescribeTopics));
         }
 
         for own in own_topic.partitions {
@@ -68,12 +68,12 @@ fn service_in(topics: Vec<OwnTopic>, context: &GaugeContext<'_>) -> Fact<Service
     Fact::new(service, gap)
 }
 
-impl Gauge for ServiceGauge {
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+impl BrokerPoll for ServicePoll {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         (context.phase == BrokerPhase::Fenced).then_some(self.next_query_at)
     }
 
-    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, context: &PollContext<'_>) -> Option<Task> {
         self.next_query_at = context.now.plus_ms(context.query_interval_ms);
 
         // After a power cut, hundreds of brokers are fenced, and none responds. Only a broker that
@@ -92,7 +92,7 @@ impl Gauge for ServiceGauge {
         Some(Task::ListTopics(topics))
     }
 
-    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &PollContext<'_>) {
         let (Task::ListTopics(names), Outcome::Topics(result)) = (task, outcome) else {
             return;
         };
@@ -105,11 +105,11 @@ impl Gauge for ServiceGauge {
         }
     }
 
-    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, _: &PollContext<'_>) {
         facts.service = self.service.clone();
     }
 
-    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
+    fn restart(&mut self, _: bool, _: &PollContext<'_>) {
         *self = Self::default();
     }
 
@@ -117,7 +117,7 @@ impl Gauge for ServiceGauge {
         self.next_query_at = self.next_query_at.min(time);
     }
 
-    fn remaining_wait(&self, context: &GaugeContext<'_>) -> MeasuringWait {
+    fn remaining_wait(&self, context: &PollContext<'_>) -> MeasuringWait {
         if context.phase == BrokerPhase::Fenced && self.service == Fact::default() {
             MeasuringWait::Long
         } else {

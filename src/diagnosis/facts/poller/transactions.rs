@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{FoundPartition, PartitionKey, ScanPosition};
 use kraftd_core::types::{Instant, NodeId};
 
 use super::coordinators::stall_of;
-use super::gauge::{Gauge, GaugeContext};
 use super::job::{Outcome, Pace, PartitionProbe, TICK_MS, Task, TransactionOffsets};
+use super::poll::{BrokerPoll, PollContext};
 use crate::facts::broker::BrokerFacts;
 use crate::facts::fact::Fact;
 use crate::facts::readings::Stall;
@@ -47,7 +47,7 @@ impl OpenTransaction {
 
 /// Detects hanging transactions in the partitions that one broker leads.
 #[derive(Default)]
-pub(super) struct TransactionGauge {
+pub(super) struct TransactionPoll {
     open_transactions: BTreeMap<PartitionKey, OpenTransaction>,
     /// Where the current scan of the broker's partitions continues. `None` between two scans.
     scan_position: Option<ScanPosition>,
@@ -60,19 +60,19 @@ pub(super) struct TransactionGauge {
 
 /// The highest `transaction.max.timeout.ms` of the brokers, if it is known. Always `None` for a
 /// command, which exits long before a transaction could time out.
-fn transaction_timeout_ms(context: &GaugeContext<'_>) -> Option<u64> {
+fn transaction_timeout_ms(context: &PollContext<'_>) -> Option<u64> {
     match context.options.pace {
         Pace::Steady => context.highest_configs.transaction_timeout_ms,
         Pace::Quick => None,
     }
 }
 
-impl TransactionGauge {
+impl TransactionPoll {
     fn update_open_transactions(
         &mut self,
         probes: &[PartitionProbe],
         offsets: &TransactionOffsets,
-        context: &GaugeContext<'_>,
+        context: &PollContext<'_>,
     ) {
         let min_isr_defaults = MinIsrDefaults::new(context.image, context.highest_configs.min_isr);
         let rejects_writes = |FoundPartition { topic, state, .. }: FoundPartition<'_>| {
@@ -118,8 +118,8 @@ impl TransactionGauge {
     }
 }
 
-impl Gauge for TransactionGauge {
-    fn poll_due_time(&mut self, context: &GaugeContext<'_>) -> Option<Instant> {
+impl BrokerPoll for TransactionPoll {
+    fn poll_due_time(&mut self, context: &PollContext<'_>) -> Option<Instant> {
         let is_wanted = transaction_timeout_ms(context).is_some()
             && context.reads_offsets()
             && !context.are_offsets_suspended;
@@ -127,7 +127,7 @@ impl Gauge for TransactionGauge {
     }
 
     /// Queries the next batch of the partitions that the broker leads.
-    fn start_task(&mut self, context: &GaugeContext<'_>) -> Option<Task> {
+    fn start_task(&mut self, context: &PollContext<'_>) -> Option<Task> {
         let image = context.image;
         let scan_position = self.scan_position.unwrap_or_default();
         let led_partitions =
@@ -159,7 +159,7 @@ impl Gauge for TransactionGauge {
         Some(Task::FindOpenTransactions(probes))
     }
 
-    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &GaugeContext<'_>) {
+    fn handle_outcome(&mut self, task: Task, outcome: Outcome, context: &PollContext<'_>) {
         let (Task::FindOpenTransactions(probes), Outcome::TransactionOffsets(offsets)) =
             (task, outcome)
         else {
@@ -181,14 +181,14 @@ impl Gauge for TransactionGauge {
         }
 
         if is_denied {
-            self.scan_result = Fact::Missing(Reason::Denied(Right::DescribeTopics));
+            self.scan_result = Fact::Missing(Reason::Denied(Permission::DescribeTopics));
         } else if self.scan_position.is_none() {
             self.scan_result = Fact::Known(());
         }
         self.update_open_transactions(&probes, &offsets, context);
     }
 
-    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &GaugeContext<'_>) {
+    fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
         if !context.is_active() {
             return;
         }
@@ -225,11 +225,11 @@ impl Gauge for TransactionGauge {
         );
     }
 
-    fn restart(&mut self, _: bool, _: &GaugeContext<'_>) {
+    fn restart(&mut self, _: bool, _: &PollContext<'_>) {
         *self = Self::default();
     }
 
-    /// Does nothing, because the meter itself handles the backoff after denied topics.
+    /// Does nothing, because the poller itself handles the backoff after denied topics.
     fn retry_by(&mut self, _: Instant) {}
 
     fn min_query_spacing_ms(&self) -> u64 {

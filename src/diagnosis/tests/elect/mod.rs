@@ -29,7 +29,7 @@ const CALLS: [&str; 8] = [
 type Event = fn(&mut Cluster);
 
 #[derive(Default)]
-struct Scene {
+struct Scenario {
     cluster: Cluster,
     /// Of the brokers 1 to 4. A negative one is no answer.
     ends: [i64; 4],
@@ -119,7 +119,7 @@ impl Cluster {
     }
 }
 
-impl Scene {
+impl Scenario {
     /// Broker 2 has left the ISR before broker 3, and broker 1 is dead.
     fn new() -> Self {
         let mut cluster = Cluster::new("----");
@@ -197,7 +197,7 @@ impl Scene {
     }
 }
 
-impl Admin for Scene {
+impl Admin for Scenario {
     fn read(&mut self) -> Result<Image, Failure> {
         self.call("read").map(|_| self.cluster.image.clone())
     }
@@ -242,9 +242,9 @@ impl Admin for Scene {
 
 #[test]
 fn best_log_leads_and_the_report_names_the_cost() {
-    let mut scene = Scene::new();
+    let mut scenario = Scenario::new();
     assert_eq!(
-        scene.run().unwrap().lines(false),
+        scenario.run().unwrap().lines(false),
         [
             "1 of 1 offline partition has a leader now.",
             "t-0: broker 3 leads.",
@@ -256,10 +256,10 @@ fn best_log_leads_and_the_report_names_the_cost() {
             "Restored the order of 1 replica list.",
         ]
     );
-    assert_eq!(scene.calls, CALLS);
-    let mut tie = Scene {
+    assert_eq!(scenario.calls, CALLS);
+    let mut tie = Scenario {
         ends: [7; 4],
-        ..Scene::new()
+        ..Scenario::new()
     };
     assert_eq!(tie.outcome(), Outcome::Online(2));
     assert!(!tie.calls.contains(&"reassign"));
@@ -267,11 +267,11 @@ fn best_log_leads_and_the_report_names_the_cost() {
 
 #[test]
 fn operator_chooses_if_each_replica_lacks_messages() {
-    let mut scene = Scene {
+    let mut scenario = Scenario {
         starts: [0, 0, 40, 0],
-        ..Scene::new()
+        ..Scenario::new()
     };
-    let report = scene.run().unwrap();
+    let report = scenario.run().unwrap();
     assert_eq!(
         report.elections[0].outcome,
         Outcome::Skipped(Obstacle::Undecided)
@@ -284,72 +284,75 @@ fn operator_chooses_if_each_replica_lacks_messages() {
             "  Electing broker 3 erases the oldest messages that broker 2 has, at offsets 0 to 39.",
         ]
     );
-    assert_eq!(scene.cluster.state(), (-1, vec![1, 2, 3]));
-    scene.options.broker = Some(3);
-    assert_eq!(scene.outcome(), Outcome::Online(3));
+    assert_eq!(scenario.cluster.state(), (-1, vec![1, 2, 3]));
+    scenario.options.broker = Some(3);
+    assert_eq!(scenario.outcome(), Outcome::Online(3));
 }
 
 #[test]
 fn fenced_broker_that_runs_is_awaited() {
-    let mut scene = Scene::new();
-    scene
+    let mut scenario = Scenario::new();
+    scenario
         .cluster
         .facts
         .brokers
         .entry(1)
         .or_default()
         .controllers_property_if_cut_off = Some(String::new());
-    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Unanswered(1)));
-    scene.options.allows_unanswered = true;
-    assert_eq!(scene.outcome(), Outcome::Online(3));
+    assert_eq!(
+        scenario.outcome(),
+        Outcome::Skipped(Obstacle::Unanswered(1))
+    );
+    scenario.options.allows_unanswered = true;
+    assert_eq!(scenario.outcome(), Outcome::Online(3));
 }
 
 #[test]
 fn named_broker_does_not_replace_a_proven_one() {
-    let mut scene = Scene::new();
-    scene.options.broker = Some(2);
-    assert_eq!(scene.outcome(), Outcome::Online(3));
+    let mut scenario = Scenario::new();
+    scenario.options.broker = Some(2);
+    assert_eq!(scenario.outcome(), Outcome::Online(3));
 }
 
 #[test]
 fn plan_foresees_the_refusal_of_a_cordoned_broker() {
-    let mut scene = Scene::new();
-    let broker_epoch = scene.cluster.image.broker(NodeId(1)).unwrap().epoch.0;
-    scene.cluster.add(BrokerRegistrationChangeRecord {
+    let mut scenario = Scenario::new();
+    let broker_epoch = scenario.cluster.image.broker(NodeId(1)).unwrap().epoch.0;
+    scenario.cluster.add(BrokerRegistrationChangeRecord {
         broker_id: 1,
         broker_epoch,
         cordoned_log_dirs: Some(vec![DIRECTORY, Uuid::from_u128(501)]),
         ..Default::default()
     });
-    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Cordoned(1)));
-    scene.cluster.change_broker(2, 1, 0);
-    assert_eq!(scene.outcome(), Outcome::Online(3));
+    assert_eq!(scenario.outcome(), Outcome::Skipped(Obstacle::Cordoned(1)));
+    scenario.cluster.change_broker(2, 1, 0);
+    assert_eq!(scenario.outcome(), Outcome::Online(3));
 }
 
 #[test]
 fn second_run_finishes_after_a_kill_or_a_refusal_at_any_call() {
     let kills = (0..CALLS.len()).map(|at| (Some(at), None));
     for (killed_at, refused_at) in kills.chain([2, 4, 6].map(|at| (None, Some(at)))) {
-        let mut scene = Scene {
+        let mut scenario = Scenario {
             killed_at,
             refused_at,
-            ..Scene::new()
+            ..Scenario::new()
         };
-        assert!(!scene.run().is_ok_and(|it| it.is_done()));
-        let report = scene.run().unwrap();
+        assert!(!scenario.run().is_ok_and(|it| it.is_done()));
+        let report = scenario.run().unwrap();
         assert!(
             report.is_done()
                 && report.restore_result.changed_by_others.is_empty()
-                && scene.saved.is_empty()
+                && scenario.saved.is_empty()
         );
-        assert_eq!(scene.cluster.state(), (3, vec![1, 2, 3]));
+        assert_eq!(scenario.cluster.state(), (3, vec![1, 2, 3]));
     }
 }
 
 #[test]
 fn more_partitions_than_one_request_may_change() {
-    let mut scene = Scene::new();
-    let topic_id = scene.cluster.found(0).topic.id();
+    let mut scenario = Scenario::new();
+    let topic_id = scenario.cluster.found(0).topic.id();
     for partition_id in 1..=10_000 {
         let record = Record::from(PartitionRecord {
             topic_id,
@@ -360,11 +363,14 @@ fn more_partitions_than_one_request_may_change() {
             directories: vec![DIRECTORY; 3],
             ..Default::default()
         });
-        scene.cluster.replay(Some(record.at(2)));
+        scenario.cluster.replay(Some(record.at(2)));
     }
-    assert_eq!(scene.run().unwrap().restore_result.restored_count, 10_001);
+    assert_eq!(
+        scenario.run().unwrap().restore_result.restored_count,
+        10_001
+    );
     assert!(
-        scene
+        scenario
             .cluster
             .image
             .partitions()
@@ -421,25 +427,31 @@ fn obstacles_stop_every_write_and_flags_lift_only_their_own() {
         (list, [0, 5, 9, 0], Demoted(3), None),
     ];
     for (event, ends, obstacle, with_flags) in rows {
-        let (mut scene, skipped) = (
-            Scene {
+        let (mut scenario, skipped) = (
+            Scenario {
                 ends,
-                ..Scene::new()
+                ..Scenario::new()
             },
             Outcome::Skipped(obstacle),
         );
-        event(&mut scene.cluster);
-        assert_eq!((scene.outcome(), scene.calls.len()), (skipped.clone(), 0));
-        scene.options = ALL_FLAGS;
-        assert_eq!(scene.outcome(), with_flags.map_or(skipped, Outcome::Online));
+        event(&mut scenario.cluster);
+        assert_eq!(
+            (scenario.outcome(), scenario.calls.len()),
+            (skipped.clone(), 0)
+        );
+        scenario.options = ALL_FLAGS;
+        assert_eq!(
+            scenario.outcome(),
+            with_flags.map_or(skipped, Outcome::Online)
+        );
     }
     for empty_or_offline in [0, -2] {
-        let mut scene = Scene {
+        let mut scenario = Scenario {
             ends: [empty_or_offline, 5, 9, 0],
-            ..Scene::new()
+            ..Scenario::new()
         };
-        scene.cluster.return_on_new_disk();
-        assert_eq!(scene.outcome(), Outcome::Online(3));
+        scenario.cluster.return_on_new_disk();
+        assert_eq!(scenario.outcome(), Outcome::Online(3));
     }
 }
 
@@ -479,16 +491,16 @@ fn report_warns_of_every_guard_with_and_without_its_flag() {
         ..ALL_FLAGS
     };
     for (event, starts, ends, expected) in rows {
-        let mut scene = Scene {
+        let mut scenario = Scenario {
             starts,
             ends,
-            ..Scene::new()
+            ..Scenario::new()
         };
-        event(&mut scene.cluster);
+        event(&mut scenario.cluster);
 
         for (options, is_done) in [(Options::default(), false), (with_flags, true)] {
-            scene.options = options;
-            let report = scene.run().unwrap();
+            scenario.options = options;
+            let report = scenario.run().unwrap();
             let mut warnings = report.lines(false);
             warnings.retain(|line| line.starts_with("Warning for t-0: "));
             let json = String::from_utf8(report.json().into_line()).unwrap();
@@ -520,11 +532,11 @@ fn changes_during_a_run_are_respected() {
         (3, reorder, Changed, -1, [2, 3, 1], 1),
         (5, reorder, Online(3), 3, [2, 3, 1], 1),
     ] {
-        let mut scene = Scene {
+        let mut scenario = Scenario {
             event: Some((at, event)),
-            ..Scene::new()
+            ..Scenario::new()
         };
-        let report = scene.run().unwrap();
+        let report = scenario.run().unwrap();
         assert_eq!(
             (
                 &report.elections[0].outcome,
@@ -532,26 +544,26 @@ fn changes_during_a_run_are_respected() {
             ),
             (&outcome, foreign)
         );
-        assert_eq!(scene.cluster.state(), (leader, list.to_vec()));
-        assert_eq!(scene.calls.contains(&"reassign"), at > 0);
+        assert_eq!(scenario.cluster.state(), (leader, list.to_vec()));
+        assert_eq!(scenario.calls.contains(&"reassign"), at > 0);
     }
 }
 
 #[test]
 fn saved_list_does_not_apply_to_a_new_topic_of_the_same_name() {
-    let mut scene = Scene {
+    let mut scenario = Scenario {
         killed_at: Some(3),
-        ..Scene::new()
+        ..Scenario::new()
     };
-    assert!(scene.run().is_err());
-    let topic_id = scene.saved[0].topic_id;
-    scene.cluster.add(RemoveTopicRecord {
+    assert!(scenario.run().is_err());
+    let topic_id = scenario.saved[0].topic_id;
+    scenario.cluster.add(RemoveTopicRecord {
         topic_id,
         ..Default::default()
     });
-    scene.cluster.topic("t", &[&[3, 1, 2]]);
-    assert!(scene.run().unwrap().is_done());
-    assert_eq!(scene.cluster.state().1, [3, 1, 2]);
+    scenario.cluster.topic("t", &[&[3, 1, 2]]);
+    assert!(scenario.run().unwrap().is_done());
+    assert_eq!(scenario.cluster.state().1, [3, 1, 2]);
 }
 
 #[test]
@@ -562,18 +574,18 @@ fn running_reassignment_reaches_its_target_whenever_it_ends() {
     };
     for target in [[4, 2, 3], [4, 2, 1]] {
         for at in [5, 6, 7] {
-            let mut scene = Scene {
+            let mut scenario = Scenario {
                 event: Some((at, ends)),
-                ..Scene::new()
+                ..Scenario::new()
             };
-            scene.cluster.retarget(0, &target);
-            let report = scene.run().unwrap();
+            scenario.cluster.retarget(0, &target);
+            let report = scenario.run().unwrap();
             assert!(
                 report.is_done(),
                 "{target:?} {at}: {:?}",
                 report.lines(true)
             );
-            assert_eq!(scene.cluster.state().1, target);
+            assert_eq!(scenario.cluster.state().1, target);
         }
     }
 }

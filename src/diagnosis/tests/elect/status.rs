@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn status_guesses_the_last_replica_in_sync_and_never_a_new_one() {
-    let mut cluster = Scene::new().cluster;
+    let mut cluster = Scenario::new().cluster;
     assert_eq!(
         cluster.commands("broker-down"),
         ["kraftd elect --bootstrap-server b2:9092"]
@@ -35,8 +35,8 @@ fn status_guesses_the_last_replica_in_sync_and_never_a_new_one() {
 
 #[test]
 fn status_shows_the_comparisons_of_the_controller() {
-    let (mut scene, numbers) = (Scene::new(), "t-0: broker 2 has not answered");
-    let cluster = &mut scene.cluster;
+    let (mut scenario, numbers) = (Scenario::new(), "t-0: broker 2 has not answered");
+    let cluster = &mut scenario.cluster;
     cluster.take_offline("t", &[], 1);
     cluster.change_broker(1, -1, 0);
     cluster.note_comparison(false);
@@ -49,9 +49,9 @@ fn status_shows_the_comparisons_of_the_controller() {
     );
     assert_eq!(cluster.commands("comparing-replicas"), [""; 0]);
     assert_eq!(cluster.last_remedy().action, Action::AwaitComparison);
-    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Comparing(1)));
+    assert_eq!(scenario.outcome(), Outcome::Skipped(Obstacle::Comparing(1)));
 
-    let mut cluster = Scene::new().cluster;
+    let mut cluster = Scenario::new().cluster;
     cluster.return_on_new_disk();
     cluster.note(1, NoteKind::NewDisk, "");
     cluster.note_comparison(true);
@@ -63,20 +63,20 @@ fn status_shows_the_comparisons_of_the_controller() {
 /// Broker 1 has returned first, and stays the default although Kafka would now elect broker 3.
 #[test]
 fn elect_waits_for_a_comparison_whose_default_has_a_worse_log() {
-    let mut scene = Scene::new();
-    scene.cluster.retarget(0, &[3, 2, 1]);
-    scene.cluster.change("t", |change| {
+    let mut scenario = Scenario::new();
+    scenario.cluster.retarget(0, &[3, 2, 1]);
+    scenario.cluster.change("t", |change| {
         change.isr = Some(vec![2]);
         change.eligible_leader_replicas = Some(Vec::new());
         change.last_known_elr = Some(Vec::new());
     });
-    scene.cluster.change_broker(2, 1, 0);
-    scene.cluster.change_broker(1, -1, 0);
-    scene.cluster.note_comparison(false);
-    assert_eq!(scene.outcome(), Outcome::Skipped(Obstacle::Comparing(1)));
+    scenario.cluster.change_broker(2, 1, 0);
+    scenario.cluster.change_broker(1, -1, 0);
+    scenario.cluster.note_comparison(false);
+    assert_eq!(scenario.outcome(), Outcome::Skipped(Obstacle::Comparing(1)));
 
-    scene.cluster.facts.quorum.broker_notes.clear();
-    assert_eq!(scene.outcome(), Outcome::Online(3));
+    scenario.cluster.facts.quorum.broker_notes.clear();
+    assert_eq!(scenario.outcome(), Outcome::Online(3));
 }
 
 #[test]

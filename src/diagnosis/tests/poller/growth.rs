@@ -116,8 +116,8 @@ fn confirmed_growth_stays_a_problem_while_it_is_uneven() {
         ..CALM
     };
 
-    let scenes = [pause, burst, small_deletion, slowdown];
-    let found = scenes.map(|model| phases(Watch::new("---"), 130, &model));
+    let scenarios = [pause, burst, small_deletion, slowdown];
+    let found = scenarios.map(|model| phases(Watch::new("---"), 130, &model));
     assert_eq!(found, [[false, true]; 4].map(Vec::from));
 }
 

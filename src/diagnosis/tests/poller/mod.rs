@@ -1,4 +1,4 @@
-//! The meter beside model brokers. `compat/monitoring` has the real ones.
+//! The poller beside model brokers. `compat/monitoring` has the real ones.
 
 mod growth;
 mod new_replicas;
@@ -8,12 +8,12 @@ mod responses;
 use std::collections::BTreeSet;
 
 use kraftd_common::directory::Directory;
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::types::SplitMix;
 
 use super::*;
-use crate::facts::meter::job::{Job, MeterOptions, Outcome, Pace, QueriedOffsets, TICK_MS, Task};
-use crate::facts::meter::{MeasuringWait, Meter};
+use crate::facts::poller::job::{Job, Outcome, Pace, PollerOptions, QueriedOffsets, TICK_MS, Task};
+use crate::facts::poller::{BrokerPoller, MeasuringWait};
 
 const GB: i64 = 1_000_000_000;
 
@@ -65,7 +65,7 @@ fn disk(used: i64, topics: &[(&str, i64)]) -> Result<Vec<Directory>, Reason> {
 
 struct Watch {
     cluster: Cluster,
-    meter: Meter,
+    poller: BrokerPoller,
     now: Instant,
     /// The responses that have not arrived yet, each with its time.
     delayed: Vec<(Instant, Job, Outcome)>,
@@ -84,7 +84,7 @@ impl Watch {
         cluster.wait(60);
         Self {
             cluster,
-            meter: Meter::new(MeterOptions::default(), BTreeSet::new()),
+            poller: BrokerPoller::new(PollerOptions::default(), BTreeSet::new()),
             now: Instant(0),
             delayed: Vec::new(),
             chance: SplitMix::new(1),
@@ -95,19 +95,19 @@ impl Watch {
 
     /// As a command watches.
     fn quick() -> Self {
-        let plan = MeterOptions {
+        let plan = PollerOptions {
             pace: Pace::Quick,
             reads_log_ends: false,
-            ..MeterOptions::default()
+            ..PollerOptions::default()
         };
         Self {
-            meter: Meter::new(plan, BTreeSet::new()),
+            poller: BrokerPoller::new(plan, BTreeSet::new()),
             ..Self::new("---")
         }
     }
 
     fn wait(&self) -> MeasuringWait {
-        self.meter
+        self.poller
             .remaining_wait(self.cluster.present(self.now), false)
     }
 
@@ -172,7 +172,7 @@ impl Watch {
         for second in 1..=seconds {
             for _ in 0..1_000 / TICK_MS {
                 self.now = self.now.plus_ms(TICK_MS);
-                for job in self.meter.start_due_jobs(self.cluster.present(self.now)) {
+                for job in self.poller.start_due_jobs(self.cluster.present(self.now)) {
                     let outcome = self.answer(model, &job);
                     let arrival = match outcome {
                         Outcome::ResponseMs(Ok(ms)) => self.now.plus_ms(ms),
@@ -184,13 +184,13 @@ impl Watch {
                     .delayed
                     .extract_if(.., |(arrival, ..)| *arrival <= self.now);
                 for (_, job, outcome) in arrived {
-                    self.meter
+                    self.poller
                         .handle_outcome(job, outcome, self.cluster.present(self.now));
                 }
             }
             self.cluster.wait(1);
             if second % 5 == 0 || second == seconds {
-                self.cluster.facts.brokers = self.meter.facts(self.cluster.present(self.now));
+                self.cluster.facts.brokers = self.poller.facts(self.cluster.present(self.now));
                 seen.extend(self.problems());
             }
         }
@@ -236,7 +236,7 @@ fn late_follower_is_slow_until_it_recovers() {
 
 #[test]
 fn other_delays_name_no_broker() {
-    let scenes: [fn(Moment, i32) -> u64; 6] = [
+    let scenarios: [fn(Moment, i32) -> u64; 6] = [
         |_, _| 100,
         |_, _| 50,
         |_, _| 15,
@@ -245,7 +245,7 @@ fn other_delays_name_no_broker() {
         |_, leader| 100 * u64::from(leader == 2),
         |at, _| 100 * u64::from(at.broker == 1 && at.second % 60 < 5),
     ];
-    for (number, late_percent) in scenes.into_iter().enumerate() {
+    for (number, late_percent) in scenarios.into_iter().enumerate() {
         let problems = Watch::new("---").run(
             1_800,
             &Model {
@@ -253,7 +253,7 @@ fn other_delays_name_no_broker() {
                 ..CALM
             },
         );
-        assert_eq!(problems, NONE, "scene {number}");
+        assert_eq!(problems, NONE, "scenario {number}");
     }
 }
 
@@ -498,7 +498,7 @@ fn missing_facts_cost_only_their_broker_and_few_denials() {
     let mut watch = Watch::new("---");
     let disks = |at: Moment| match at.broker {
         1 => disk(99 * GB, &[]),
-        _ => Err(Reason::Denied(Right::DescribeCluster)),
+        _ => Err(Reason::Denied(Permission::DescribeCluster)),
     };
     let model = Model {
         disks,

@@ -64,16 +64,18 @@ fn outage_shows_its_latest_cause() {
 fn outcome_from_before_an_unfencing_is_ignored() {
     let mut watch = Watch::new("---");
     watch.cluster.change_broker(2, 1, 0);
-    let mut jobs = watch.meter.start_due_jobs(watch.cluster.present(watch.now));
+    let mut jobs = watch
+        .poller
+        .start_due_jobs(watch.cluster.present(watch.now));
     let job = jobs.extract_if(.., |job| job.broker == 2).next().unwrap();
 
     watch.cluster.change_broker(2, -1, 0);
     let present = watch.cluster.present(watch.now);
-    watch.meter.start_due_jobs(present);
+    watch.poller.start_due_jobs(present);
     let outcome = job.task.failed(port_failure(PortSymptom::Refuses));
-    watch.meter.handle_outcome(job, outcome, present);
+    watch.poller.handle_outcome(job, outcome, present);
 
-    let settings = &watch.meter.facts(present)[&2].settings;
+    let settings = &watch.poller.facts(present)[&2].settings;
     assert_eq!(settings.gap(), Some(&Reason::NotAsked));
 }
 

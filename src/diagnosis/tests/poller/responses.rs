@@ -39,12 +39,12 @@ fn command_waits_for_an_overdue_response() {
 
 #[test]
 fn slow_link_and_distant_broker_are_no_finding() {
-    let scenes: [fn(Moment) -> u64; 3] = [
+    let scenarios: [fn(Moment) -> u64; 3] = [
         |_| 3_000,
         |at| 600 + 500 * u64::from(at.broker.unsigned_abs()),
         |at| if at.broker == 2 { 600 } else { 1 },
     ];
-    for response_ms in scenes {
+    for response_ms in scenarios {
         let model = Model {
             response_ms,
             ..CALM
@@ -56,7 +56,9 @@ fn slow_link_and_distant_broker_are_no_finding() {
 #[test]
 fn stall_of_this_process_blames_no_broker() {
     let mut watch = Watch::new("---");
-    let jobs = watch.meter.start_due_jobs(watch.cluster.present(watch.now));
+    let jobs = watch
+        .poller
+        .start_due_jobs(watch.cluster.present(watch.now));
 
     // The process stops for 5 s, just before it reads the response of the last broker.
     for job in jobs {
@@ -65,7 +67,7 @@ fn stall_of_this_process_blames_no_broker() {
             watch.now = watch.now.plus_ms(response_ms);
             let outcome = Outcome::ResponseMs(Ok(response_ms));
             watch
-                .meter
+                .poller
                 .handle_outcome(job, outcome, watch.cluster.present(watch.now));
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_common::pause::Pause;
+use kraftd_common::backoff::Backoff;
 use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
 use kraftd_core::types::NodeId;
@@ -15,7 +15,7 @@ use kraftd_network::client::peer::{Connection, PeerError};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use crate::inspection::clients::rights;
+use crate::inspection::clients::permissions;
 
 const QUERY_INTERVAL: Duration = Duration::from_secs(60);
 /// The time until the next query after a hidden topic has appeared, or a visible one has gone. The
@@ -37,7 +37,7 @@ struct Entry {
     /// The broker is fenced, or has an offline directory.
     cannot_list: bool,
     due: Option<Instant>,
-    pause: Pause,
+    pause: Backoff,
     /// The query that still waits for its response. A hung disk blocks one of the broker's few
     /// threads for each query, so none is repeated.
     unanswered: Option<JoinHandle<Result<List, Reason>>>,
@@ -101,7 +101,7 @@ impl HiddenTopics {
         let lists = self.brokers.values().flat_map(|entry| &entry.hidden);
         let mut names = BTreeSet::from_iter(lists.flatten().cloned());
         let new = Vec::from_iter(names.difference(&self.denied).cloned());
-        let (allowed, _) = rights::allowed(connection, &new).await?;
+        let (allowed, _) = permissions::allowed(connection, &new).await?;
         for name in &allowed {
             names.remove(name);
         }

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use kraftd_common::pause::Pause;
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::backoff::Backoff;
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::types::features::KRAFT_VERSION;
@@ -35,7 +35,7 @@ use self::hidden::HiddenTopics;
 use self::listing::Listing;
 use self::reports::Reports;
 use self::settings::Settings;
-use super::rights;
+use super::permissions;
 
 /// How long to wait until a broker has the committed metadata. It learns of a commit with its next
 /// fetch, which can wait for 500 ms.
@@ -91,7 +91,7 @@ pub(crate) struct ClientView {
     known_settings: Settings,
     /// The backoff for listing ACLs. An authorizer that cannot list its rules makes the broker log
     /// each attempt.
-    acls_pause: Pause,
+    acls_pause: Backoff,
     acls_due: Instant,
     /// The broker's metadata had reached this offset before the last listing.
     offset: i64,
@@ -125,7 +125,7 @@ impl ClientView {
             pool: None,
             hidden: HiddenTopics::default(),
             known_settings: Settings::default(),
-            acls_pause: Pause::default(),
+            acls_pause: Backoff::default(),
             acls_due: now,
             offset: -1,
             has_begun_listing: false,
@@ -257,7 +257,7 @@ impl ClientView {
         may_list: bool,
     ) -> anyhow::Result<()> {
         if self.is_denied() {
-            let denial = Fact::Missing(Reason::Denied(Right::DescribeCluster));
+            let denial = Fact::Missing(Reason::Denied(Permission::DescribeCluster));
             let ids = self.image.brokers().keys();
             self.limits.hidden_topic_counts = ids.map(|id| (id.0, denial.clone())).collect();
             self.limits.brokers_without_topic_list.clear();
@@ -282,7 +282,7 @@ impl ClientView {
             && limits.may_describe_all_topics.is_none()
             && !limits.brokers_without_topic_list.is_empty()
         {
-            let found = rights::allowed(connection, &rights::samples(&self.image)).await;
+            let found = permissions::allowed(connection, &permissions::samples(&self.image)).await;
             let (_, are_all_allowed) = found?;
             limits.may_describe_all_topics = Some(are_all_allowed);
         }
@@ -415,7 +415,10 @@ impl ClientView {
         let gone = Vec::from_iter(gone.map(str::to_owned));
         next.topics_unordered()
             .any(|topic| is_revealed(topic.name()))
-            || matches!(rights::allowed(connection, &gone).await, Ok((_, false)))
+            || matches!(
+                permissions::allowed(connection, &gone).await,
+                Ok((_, false))
+            )
     }
 
     async fn list(&mut self, connection: &mut Connection) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kraftd_common::pause::Pause;
+use kraftd_common::backoff::Backoff;
 use kraftd_core::raft::DescribeQuorumResponse;
 use kraftd_core::types::{ErrorCode, HostPort};
 use kraftd_network::client::peer::{Connection, PeerError};
@@ -25,7 +25,7 @@ pub(super) struct Reports {
     unanswered: BTreeMap<HostPort, Query>,
     /// After a denial, no request is sent until this time, because the controller logs each denial.
     denied_until: Option<Instant>,
-    pause: Pause,
+    pause: Backoff,
 }
 
 impl Reports {

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kraftd_core::types::protection::{Force, Protection};
-use kraftd_diagnosis::facts::meter::Urgency as _;
+use kraftd_core::types::protection::{Protection, ProtectionState};
+use kraftd_diagnosis::facts::poller::Urgency as _;
 use kraftd_diagnosis::{Check, Finding};
 
 use super::text::{Labels, Text};
@@ -59,7 +59,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     let report = cluster
         .quorum
         .protection_state_at(facts.status.node_id, Protection::OutageReport);
-    if report != Some(Force::Unused) {
+    if report != Some(ProtectionState::Unused) {
         let help = "Brokers whose disk usage or log end offsets this node cannot read";
         out.metric("unmeasured_brokers", help)
             .set(unmeasured.count());

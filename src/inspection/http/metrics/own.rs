@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
 
 use kraftd_core::node::{Counters, Replica, Status};
-use kraftd_core::types::Illness;
+use kraftd_core::types::SickReason;
 use kraftd_core::types::format::age_ms;
 use kraftd_diagnosis::{Condition, Severity, diagnose, health};
 use kraftd_network::server::metrics::{BUCKETS, METRICS};
@@ -112,14 +112,14 @@ fn sick_brokers(out: &mut Text, facts: &Facts) {
     // The alert for an unreachable broker must not fire for one that a reassignment may saturate.
     let illnesses = Vec::from_iter(diagnoses.values().map(|diagnosis| {
         if cluster.may_be_saturated(image, diagnosis) {
-            Illness::Unknown
+            SickReason::Unknown
         } else {
             diagnosis.illness
         }
     }));
 
     let count = |illness| illnesses.iter().filter(|found| **found == illness).count();
-    let counts = Illness::ALL.map(|illness| (illness.name(), count(illness)));
+    let counts = SickReason::ALL.map(|illness| (illness.name(), count(illness)));
     let listed = cluster.quorum.sick_broker_ids(image).len() - diagnoses.len();
     out.metric("sick_brokers", "Brokers that are running, but not working")
         .by("verdict", counts.into_iter().chain([("listed", listed)]));

@@ -9,7 +9,7 @@ use kraftd_core::types::format::{age_ms, clock, count, duration, list, number};
 use kraftd_core::types::ids::base64url;
 use kraftd_core::types::{MetadataVersion, NodeId, Timestamp};
 use kraftd_diagnosis::Severity::{self, Critical, Degraded};
-use kraftd_diagnosis::facts::meter::Urgency as _;
+use kraftd_diagnosis::facts::poller::Urgency as _;
 use kraftd_diagnosis::{Check, Scope, Subject, Verdict, health};
 use maud::{Html, html};
 

@@ -2,7 +2,7 @@
 //! log does not record that.
 
 use kraftd_core::types::format::{form, list};
-use kraftd_core::types::protection::{Force, Protection};
+use kraftd_core::types::protection::{Protection, ProtectionState};
 use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::protections::ProtectionTable;
 use maud::{Html, html};
@@ -20,7 +20,11 @@ fn protection_table(page: &Page<'_>) -> Option<ProtectionTable> {
 }
 
 /// The ids of the voters at which a protection has this state.
-fn voters_with(table: &ProtectionTable, protection: Protection, force: Force) -> Vec<i32> {
+fn voters_with(
+    table: &ProtectionTable,
+    protection: Protection,
+    force: ProtectionState,
+) -> Vec<i32> {
     let states = table.states_of(protection);
     let matching = states.filter(|(_, state)| state.force == force);
     matching.map(|(id, _)| id.0).collect()
@@ -28,18 +32,18 @@ fn voters_with(table: &ProtectionTable, protection: Protection, force: Force) ->
 
 /// The state of a protection in the whole quorum. It is on only if it is on at every voter, because
 /// any of them can become the leader.
-fn overall_state(table: &ProtectionTable, protection: Protection) -> Force {
+fn overall_state(table: &ProtectionTable, protection: Protection) -> ProtectionState {
     let voter_count = |force| voters_with(table, protection, force).len();
-    let on_count = voter_count(Force::On);
+    let on_count = voter_count(ProtectionState::On);
 
     if on_count == table.states_by_voter.len() {
-        Force::On
-    } else if on_count == 0 && voter_count(Force::Unused) > 0 {
-        Force::Unused
-    } else if voter_count(Force::Off) + voter_count(Force::Unused) > 0 {
-        Force::Off
+        ProtectionState::On
+    } else if on_count == 0 && voter_count(ProtectionState::Unused) > 0 {
+        ProtectionState::Unused
+    } else if voter_count(ProtectionState::Off) + voter_count(ProtectionState::Unused) > 0 {
+        ProtectionState::Off
     } else {
-        Force::Unknown
+        ProtectionState::Unknown
     }
 }
 
@@ -47,7 +51,11 @@ fn overall_state(table: &ProtectionTable, protection: Protection) -> Force {
 pub(super) fn summary(page: &Page<'_>) -> Option<Html> {
     let table = protection_table(page)?;
     let mut groups = Vec::new();
-    for force in [Force::On, Force::Off, Force::Unknown] {
+    for force in [
+        ProtectionState::On,
+        ProtectionState::Off,
+        ProtectionState::Unknown,
+    ] {
         let has_state = |protection: &Protection| overall_state(&table, *protection) == force;
         let protections = Protection::ALL.into_iter().filter(has_state);
         let names = Vec::from_iter(protections.map(Protection::name));
@@ -86,16 +94,16 @@ pub(super) fn section(page: &Page<'_>) -> Html {
 /// Renders each state that the protection has at some voter. The voters are named unless all have
 /// the same state.
 fn states(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Html {
-    let groups = Force::ALL.map(|force| (force, voters_with(table, protection, force)));
+    let groups = ProtectionState::ALL.map(|force| (force, voters_with(table, protection, force)));
 
     html! {
         @for (force, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
             div {
                 @match force {
-                    Force::On => (state(page.fine(), force.name())),
-                    Force::Off => (state(Severity::Degraded, force.name())),
-                    Force::Unknown => (state(Severity::Unknown, force.name())),
-                    Force::Unused => span.state { (force.name()) },
+                    ProtectionState::On => (state(page.fine(), force.name())),
+                    ProtectionState::Off => (state(Severity::Degraded, force.name())),
+                    ProtectionState::Unknown => (state(Severity::Unknown, force.name())),
+                    ProtectionState::Unused => span.state { (force.name()) },
                 }
                 @if ids.len() < table.states_by_voter.len() {
                     " at " (form(ids.len(), "voter", "voters")) " " (list(ids))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::controller::security::authorize::Operation;
 use kraftd_core::image::Broker;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
@@ -29,14 +29,14 @@ const DENIED_TOPICS_MAX: usize = 100;
 
 /// How a controller reaches the brokers, and what its protections need of them.
 #[derive(Clone)]
-pub struct Trier {
+pub struct AccessTester {
     pub client: BrokerClient,
     pub probes_ports: bool,
     pub sends_queries: bool,
     pub reads_disks: bool,
 }
 
-impl Trier {
+impl AccessTester {
     pub async fn run(&self, broker: &Broker, sample: &Sample) -> Trial {
         let mut trial = Trial::default();
         if self.probes_ports {
@@ -153,7 +153,7 @@ async fn denied_to_checks(
     // A broker before Kafka 4.0 gets no such query, neither here nor from the check.
     if let Some(group) = resources.group {
         let described = connection.describe_groups(&[group]).await?;
-        if described == Err(Reason::Denied(Right::DescribeGroups)) {
+        if described == Err(Reason::Denied(Permission::DescribeGroups)) {
             denied.group = Some(group);
         }
     }

@@ -1,4 +1,4 @@
-//! The client through which the safeguards, the diagnosis and the commands query brokers.
+//! The client through which the protections, the diagnosis and the commands query brokers.
 //!
 //! It selects a broker's listener, connects, checks the broker's id, and explains failures. It
 //! keeps no connections: each user has its own, so that no page delays an election.
@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use kraftd_common::certificate::Handshake;
-use kraftd_common::reason::{CallStep, FailedCall, PortSymptom, Reason, Right};
+use kraftd_common::reason::{CallStep, FailedCall, Permission, PortSymptom, Reason};
 use kraftd_core::image::Broker;
 use kraftd_core::raft::CallFault;
 use kraftd_core::records::Endpoint;
@@ -270,7 +270,7 @@ impl FailedQuery {
     pub(super) fn into_reason(self, address: String) -> Reason {
         let is_rejection = matches!(self.failure, QueryFailure::Rejected(_));
         match self.failure {
-            QueryFailure::Unidentified => Reason::Denied(Right::DescribeConfigs),
+            QueryFailure::Unidentified => Reason::Denied(Permission::DescribeConfigs),
             QueryFailure::Rejected(error)
             | QueryFailure::BrokerCertificate(error)
             | QueryFailure::Failed(error) => Reason::Failed(FailedCall {

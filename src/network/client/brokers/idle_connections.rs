@@ -18,13 +18,13 @@ const IDLE: Duration = Duration::from_secs(15);
 /// A registration of a broker, and the kind of sample. Each has its own connection.
 type Purpose = (NodeId, BrokerEpoch, Discriminant<Wanted>);
 
-pub(super) struct Kept {
+pub(super) struct IdleConnections {
     connections: Mutex<HashMap<Purpose, (Instant, Identified)>>,
     count_max: usize,
     sweeper: Once,
 }
 
-impl Kept {
+impl IdleConnections {
     pub(super) fn new(count_max: usize) -> Self {
         Self {
             connections: Mutex::default(),

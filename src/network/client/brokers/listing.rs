@@ -10,7 +10,7 @@ use kafka_protocol::messages::describe_topic_partitions_response as described;
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Layer, Layers, Place, Question};
-use kraftd_common::reason::{Reason, Right};
+use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::controller::security::authorize::Operation;
 use kraftd_core::image::configs;
 use kraftd_core::records::PartitionRecord;
@@ -152,7 +152,7 @@ impl Connection {
             }
             let is_denial = |code: &ErrorCode| *code == ErrorCode::GroupAuthorizationFailed;
             if codes.values().any(is_denial) {
-                return Ok(Err(Reason::Denied(Right::DescribeGroups)));
+                return Ok(Err(Reason::Denied(Permission::DescribeGroups)));
             }
         }
 

@@ -4,13 +4,14 @@
 //!
 //! | user | queries for | adds |
 //! |---|---|---|
-//! | [`SafeguardClient`] | the elections and the sick broker monitor | a limit on open queries |
+//! | [`ProtectionClient`] | the elections and the sick broker monitor | a limit on open queries |
 //! | [`Pool`], [`Rounds`] | the diagnosis | idle connections, and a backoff after failures |
-//! | [`Trier`] | the check of the controller's permissions | |
+//! | [`AccessTester`] | the check of the controller's permissions | |
 
+mod access_tester;
 mod client;
 mod cluster;
-mod kept;
+mod idle_connections;
 mod listeners;
 pub mod listing;
 mod liveness;
@@ -19,17 +20,17 @@ mod pool;
 mod probe;
 mod queries;
 mod rounds;
-mod trial;
 
 use std::sync::Arc;
 
 use kraftd_core::controller::brokers::late_brokers::LivenessProbe;
-use kraftd_core::controller::safeguards::{CrashSignal, PortProbe};
+use kraftd_core::controller::protections::{CrashSignal, PortProbe};
 use kraftd_core::node::Event;
 use kraftd_core::types::PortState;
 use kraftd_core::types::log_end::{LogAnswer, LogQuery, QueryFailure};
 use tokio::runtime::Handle;
 
+pub use self::access_tester::AccessTester;
 pub use self::client::{BrokerClient, Recipient};
 pub use self::listeners::probe_listeners;
 pub use self::liveness::answering_brokers;
@@ -38,20 +39,19 @@ pub use self::probe::{closed_brokers, port_states, state as port_state};
 pub use self::queries::BROKER_TIMEOUT;
 use self::queries::Queries;
 pub use self::rounds::Rounds;
-pub use self::trial::Trier;
 use super::catch_panic;
 use super::peer::PeerSettings;
 pub use crate::wire::log_ends::Edge;
 use kraftd_security::transport::aside;
 
 /// Runs the probes and queries of the controller.
-pub struct SafeguardClient {
+pub struct ProtectionClient {
     runtime: Handle,
     queries: Arc<Queries>,
     notify: Arc<dyn Fn(Event) + Send + Sync>,
 }
 
-impl SafeguardClient {
+impl ProtectionClient {
     /// Queries use PLAINTEXT without `settings`. `notify` gets the results and must not block.
     #[must_use]
     pub fn new(
@@ -113,7 +113,7 @@ mod tests {
         let (sender, mut events) = tokio::sync::mpsc::unbounded_channel();
         let notify = move |event| drop(sender.send(event));
         // The client lacks this protocol, so it opens no connection.
-        SafeguardClient::new(None, "", Handle::current(), notify).query(LogQuery {
+        ProtectionClient::new(None, "", Handle::current(), notify).query(LogQuery {
             broker: NodeId(1),
             epoch: BrokerEpoch(1),
             host: String::new(),

@@ -1,15 +1,15 @@
 //! The diagnosis's queries of single brokers, over connections that stay open. A broker that fails
-//! gets a backoff. The safeguards have their own connections, so that no page delays an election.
+//! gets a backoff. The protections have their own connections, so that no page delays an election.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kraftd_common::backoff::Backoff;
 use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Description, Question};
-use kraftd_common::pause::Pause;
-use kraftd_common::reason::{PortSymptom, Reason, Right};
+use kraftd_common::reason::{Permission, PortSymptom, Reason};
 use kraftd_core::image::{Broker, configs};
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
 use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
@@ -84,7 +84,7 @@ impl Target {
 struct BrokerState {
     registration: (BrokerEpoch, bool),
     idle: Vec<Identified>,
-    pause: Pause,
+    pause: Backoff,
     /// Whether the broker has denied access to its configs, and has logged that denial.
     hides_settings: bool,
     /// The last failure, with the time at which its backoff ends.
@@ -162,7 +162,9 @@ impl Pool {
             open.connection = open.connection.with_timeout(usual_timeout);
             Ok((directories, open))
         });
-        listed.await?.ok_or(Reason::Denied(Right::DescribeCluster))
+        listed
+            .await?
+            .ok_or(Reason::Denied(Permission::DescribeCluster))
     }
 
     /// Sends `question` to a broker. Once the broker has denied access to its configs, a question
@@ -181,7 +183,7 @@ impl Pool {
         })?;
 
         self.with_state(to, |known| known.hides_settings |= found.is_none());
-        found.ok_or(Reason::Denied(Right::DescribeConfigs))
+        found.ok_or(Reason::Denied(Permission::DescribeConfigs))
     }
 
     /// How long the broker takes for ApiVersions, which needs neither a permission nor a disk.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use kraftd_core::controller::safeguards::PortProbe;
+use kraftd_core::controller::protections::PortProbe;
 use kraftd_core::image::Image;
 use kraftd_core::raft::CallFault;
 use kraftd_core::types::{NodeId, PortState};

@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
 use super::client::{BrokerClient, Recipient};
-use super::kept::Kept;
+use super::idle_connections::IdleConnections;
 use crate::client::peer::shared::PeerSettings;
 use crate::client::peer::shared::SharedOutgoing;
 use crate::lock;
@@ -53,7 +53,7 @@ pub(super) struct Queries {
     /// Counts the queries to each registration of a broker: each unfinished query holds a
     /// reference.
     brokers: Mutex<HashMap<(NodeId, BrokerEpoch), Weak<()>>>,
-    kept: Arc<Kept>,
+    kept: Arc<IdleConnections>,
 }
 
 impl Queries {
@@ -69,7 +69,9 @@ impl Queries {
             slow: Semaphore::new(slots),
             slow_after: SLOW_AFTER,
             brokers: Mutex::default(),
-            kept: Arc::new(Kept::new(OpenFiles::current().kept_max() as usize / 2)),
+            kept: Arc::new(IdleConnections::new(
+                OpenFiles::current().kept_max() as usize / 2,
+            )),
         }
     }
 

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kraftd_common::reason::{CallStep, Reason, Right};
-use kraftd_core::controller::safeguards::{ExternalBrokerMonitor, OffsetQueryResult};
+use kraftd_common::reason::{CallStep, Permission, Reason};
+use kraftd_core::controller::protections::{ExternalBrokerMonitor, OffsetQueryResult};
 use kraftd_core::image::{Broker, Image};
 use kraftd_core::types::log_end::{LogAnswer, LogQuery, NoLogEnd, QueryFailure};
-use kraftd_core::types::{self, BrokerEpoch, Diagnosis, NodeId};
+use kraftd_core::types::{self, BrokerEpoch, NodeId, SickBroker};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -93,7 +93,7 @@ impl Rounds {
     ///
     /// `image` returns the current metadata. No image is kept during a wait: the node would then
     /// hold each partition twice that changes meanwhile.
-    pub async fn next(&mut self, image: impl Fn() -> Image) -> Vec<Diagnosis> {
+    pub async fn next(&mut self, image: impl Fn() -> Image) -> Vec<SickBroker> {
         sleep_until(self.next.unwrap_or(self.start)).await;
         let period = Duration::from_millis(self.watch.round_interval_ms());
         let end = Instant::now() + self.next.map_or(FIRST_PAUSE, |_| period);
@@ -163,7 +163,7 @@ impl Rounds {
             self.watch.on_answer(image, answer, self.now());
             let mut ends = answer.ends.iter().flatten();
             if ends.any(|end| *end == Err(NoLogEnd::Denied)) {
-                self.obstacle = Some(Reason::Denied(Right::DescribeTopics));
+                self.obstacle = Some(Reason::Denied(Permission::DescribeTopics));
             }
         }
         if let Some(why) = visit.failure {

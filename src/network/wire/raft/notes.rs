@@ -10,7 +10,7 @@
 //! Older releases send and parse the same strings, so the format must not change. It does not
 //! depend on how a note is displayed. `TEXT` is passed on as it is, and may be reworded.
 
-use kraftd_core::types::{Illness, NodeId, Note, NoteKind, PartitionId};
+use kraftd_core::types::{NodeId, Note, NoteKind, PartitionId, SickReason};
 
 pub(super) fn encode(note: &Note) -> String {
     match note {
@@ -54,8 +54,10 @@ pub(super) fn decode(kind: NoteKind, text: String) -> Option<Note> {
         NoteKind::Sick => {
             let mut words = text.split(' ');
             let name = words.next()?;
-            let known = Illness::ALL.into_iter().find(|known| known.name() == name);
-            let illness = known.unwrap_or(Illness::Unknown);
+            let known = SickReason::ALL
+                .into_iter()
+                .find(|known| known.name() == name);
+            let illness = known.unwrap_or(SickReason::Unknown);
 
             let peers = Vec::from_iter(words.map_while(|word| word.parse().ok().map(NodeId)));
             Note::Sick { illness, peers }
@@ -71,7 +73,7 @@ mod tests {
     #[test]
     fn texts_of_older_releases_keep_their_data() {
         let (key, value) = ("a.b".into(), "c=d".into());
-        let (illness, peers) = (Illness::Hung, vec![NodeId(2), NodeId(3)]);
+        let (illness, peers) = (SickReason::Hung, vec![NodeId(2), NodeId(3)]);
         let comparison = Note::Comparison {
             is_on_hold: true,
             topic: "t-1".into(),

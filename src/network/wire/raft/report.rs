@@ -6,7 +6,7 @@ use kraftd_core::records::rpc;
 use kraftd_core::types::credentials::{
     AuthorityId, Credential, CredentialReport, CredentialState, CredentialUse, TruststoreDigest,
 };
-use kraftd_core::types::protection::{Force, Protection, Standing};
+use kraftd_core::types::protection::{Protection, ProtectionState, ProtectionStatus};
 use kraftd_core::types::report::{
     Attempt, NodeReport, OwnFinding, Refusal, Stage, TopicDigest, Volume,
 };
@@ -160,8 +160,8 @@ pub(super) fn decode(view: &rpc::LocalStatus) -> NodeReport {
     // A protection or a state that only a later release knows is left out.
     let protections = view.protections.iter().cloned().filter_map(|viewed| {
         let mut protections = Protection::ALL.into_iter();
-        let mut forces = Force::ALL.into_iter();
-        Some(Standing {
+        let mut forces = ProtectionState::ALL.into_iter();
+        Some(ProtectionStatus {
             protection: protections.find(|known| known.name() == viewed.name)?,
             force: forces.find(|known| *known as i8 == viewed.force)?,
             reason: viewed.reason,

@@ -1,4 +1,4 @@
-//! The tasks of the meter's thread.
+//! The tasks of the poller's thread.
 
 mod panics;
 
@@ -48,9 +48,9 @@ fn new_metadata() -> Arc<PublishedState> {
     Arc::new(published)
 }
 
-/// An observer of a quorum that the Java controller leads, which does all of the meter's work.
-fn observer() -> (Duty, Arc<Live>) {
-    let duty = Duty {
+/// An observer of a quorum that the Java controller leads, which does all of the poller's work.
+fn observer() -> (PollerSetup, Arc<Live>) {
+    let duty = PollerSetup {
         settings: PeerSettings::for_brokers(),
         listener: None,
         is_at_entrance: false,
@@ -80,15 +80,15 @@ fn observer() -> (Duty, Arc<Live>) {
 /// An old image keeps a copy of each partition that has changed since, which the fencing of a
 /// broker makes a copy of all.
 #[tokio::test]
-async fn waiting_meter_keeps_no_image() {
+async fn waiting_poller_keeps_no_image() {
     const WAITS: usize = 12;
     let (duty, live) = observer();
-    let mut meter = pin!(duty.run(Arc::downgrade(&live)));
+    let mut poller = pin!(duty.run(Arc::downgrade(&live)));
 
     // Each time that all tasks wait, the node publishes an image that shares nothing with the last.
     let mut waits = 0;
     poll_fn(|context| {
-        assert!(meter.as_mut().poll(context).is_pending());
+        assert!(poller.as_mut().poll(context).is_pending());
         let part_of_old = Arc::downgrade(&live.published().image.brokers()[&NodeId(1)]);
         live.publish(new_metadata());
         assert_eq!(

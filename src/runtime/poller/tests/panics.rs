@@ -4,14 +4,14 @@ use std::net::TcpListener;
 
 use kraftd_common::reason::Reason;
 use kraftd_core::records::Endpoint;
-use kraftd_diagnosis::facts::meter::job::Pace;
+use kraftd_diagnosis::facts::poller::job::Pace;
 use kraftd_network::client::QueryPanic;
 use kraftd_network::client::brokers::Rounds;
 
 use super::*;
 
-/// Runs `scene` with one active broker, on a runtime without IO, where each connection panics.
-fn with_panicking_queries(scene: impl AsyncFnOnce(Arc<Pool>, Image)) {
+/// Runs `scenario` with one active broker, on a runtime without IO, where each connection panics.
+fn with_panicking_queries(scenario: impl AsyncFnOnce(Arc<Pool>, Image)) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let broker = RegisterBrokerRecord {
         broker_id: 1,
@@ -30,7 +30,8 @@ fn with_panicking_queries(scene: impl AsyncFnOnce(Arc<Pool>, Image)) {
     let pool = Arc::new(Pool::new(PeerSettings::for_brokers(), String::new(), None));
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_time().build().unwrap();
-    let limited = async { tokio::time::timeout(Duration::from_secs(60), scene(pool, image)).await };
+    let limited =
+        async { tokio::time::timeout(Duration::from_secs(60), scenario(pool, image)).await };
     runtime
         .block_on(limited)
         .expect("the measurement has ended");
@@ -39,16 +40,16 @@ fn with_panicking_queries(scene: impl AsyncFnOnce(Arc<Pool>, Image)) {
 #[test]
 fn panic_is_the_outcome_of_a_job() {
     with_panicking_queries(async |pool, image| {
-        let options = MeterOptions {
+        let options = PollerOptions {
             pace: Pace::Quick,
-            ..MeterOptions::default()
+            ..PollerOptions::default()
         };
-        let mut running = Measurement::new(Meter::new(options, BTreeSet::new()), pool);
+        let mut running = Measurement::new(BrokerPoller::new(options, BTreeSet::new()), pool);
 
         let panic = Reason::from(QueryPanic);
         loop {
             running.tick(|| (image.clone(), None), 90).await;
-            let brokers = running.meter.facts(running.present(&image, None, 90));
+            let brokers = running.poller.facts(running.present(&image, None, 90));
             if brokers[&1].disks.gap() == Some(&panic) {
                 break;
             }

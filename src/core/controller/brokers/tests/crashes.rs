@@ -1,19 +1,20 @@
-//! The seven conditions. `protocol-tests/sim/laws/controller/crashes_fenced.rs` has false signs.
+//! The seven conditions. `protocol-tests/sim/invariants/controller/crashes_fenced.rs` has false
+//! signs.
 
 use kafka_protocol::messages::broker_registration_request::Listener;
 
 use super::*;
-use crate::controller::brokers::signs;
+use crate::controller::brokers::crash_signals;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::periodic;
-use crate::controller::safeguards::CrashSignal;
+use crate::controller::protections::CrashSignal;
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::keys::{BROKER, CRASH_DETECTION, MIN_ISR, PROTECTIONS};
 use crate::types::PortState::{self, Accepts, Refuses, Unknown};
 
 impl World {
     fn sign(&mut self, sign: CrashSignal) {
-        for record in self.rule(|view, soft| signs::observe(view, soft, sign)) {
+        for record in self.rule(|view, soft| crash_signals::observe(view, soft, sign)) {
             self.replay(&record);
         }
     }
@@ -21,7 +22,7 @@ impl World {
     /// Lets time pass, and answers each probe. The listener `PROXY` always accepts.
     fn probes(&mut self, ms: u64, mut port: impl FnMut(i32) -> PortState) {
         for _ in 0..ms {
-            while let Some(mut probe) = self.soft.safeguards.port_prober().outgoing_probes.pop() {
+            while let Some(mut probe) = self.soft.protections.port_prober().outgoing_probes.pop() {
                 let state = if probe.listener == "PROXY" {
                     Accepts
                 } else {
@@ -44,7 +45,7 @@ impl World {
 
     fn fetch(&mut self, id: i32) {
         self.rule(|view, soft| {
-            soft.safeguards
+            soft.protections
                 .on_metadata_fetch(NodeId(id), view.now.instant)
         });
     }
@@ -195,8 +196,8 @@ fn session_runs_out_if_one_replica_would_acknowledge_alone() {
             let mut world = without_topic(level);
             world.topic("t", TOPIC, vec![partition(replicas, isr, isr[0])]);
             world.config(2, "t", MIN_ISR, min_isr);
-            let scene = format!("{replicas:?} {isr:?} {min_isr} {level}");
-            assert_eq!(world.crash(2, only(2)), is_fenced, "{scene}");
+            let scenario = format!("{replicas:?} {isr:?} {min_isr} {level}");
+            assert_eq!(world.crash(2, only(2)), is_fenced, "{scenario}");
         }
     }
 }
@@ -397,10 +398,10 @@ fn new_controller_fences_only_a_broker_without_any_sign_of_life() {
         (6, &[2, 3], false),
     ] {
         let mut world = five(&[2, 3]);
-        let ports = std::mem::take(world.soft.safeguards.port_prober());
+        let ports = std::mem::take(world.soft.protections.port_prober());
         world.reset_soft();
         let seen = Vec::from_iter(fetching.iter().copied().map(NodeId));
-        world.rule(|view, soft| soft.safeguards.take_over(ports, &seen, view.now.instant));
+        world.rule(|view, soft| soft.protections.take_over(ports, &seen, view.now.instant));
         world.probes(400, only(refusing));
         assert_eq!(
             world.is_down(refusing),
@@ -493,11 +494,11 @@ fn each_objection_counts_until_the_last_probe_is_answered() {
 
             // Each probe is under way when the event happens.
             for (step, result) in [Refuses, Accepts, Refuses].into_iter().enumerate() {
-                let probes = &mut world.soft.safeguards.port_prober().outgoing_probes;
+                let probes = &mut world.soft.protections.port_prober().outgoing_probes;
                 let probe = std::mem::take(probes).pop();
                 if step == step_of_event {
                     event(&mut world);
-                    world.soft.safeguards.port_prober().outgoing_probes.clear();
+                    world.soft.protections.port_prober().outgoing_probes.clear();
                 }
                 if let Some(probe) = probe {
                     world.sign(CrashSignal::Probed(probe, result));

@@ -1,8 +1,8 @@
-//! The shutdown guard. `protocol-tests/sim/laws/shutdowns_guarded.rs` checks it under faults.
+//! The shutdown guard. `protocol-tests/sim/invariants/shutdowns_guarded.rs` checks it under faults.
 
 use super::*;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use crate::controller::safeguards::{ShutdownDecision, ShutdownGuard};
+use crate::controller::protections::{ShutdownDecision, ShutdownGuard};
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::keys::{BROKER, SHUTDOWN_GUARD as KEY};
 use crate::types::NoteKind;
@@ -126,11 +126,11 @@ fn repeated_registration_does_not_make_a_broker_silent() {
 
 #[test]
 fn sick_broker_goes_and_is_no_reserve_for_others() {
-    use crate::types::{Diagnosis, Illness};
+    use crate::types::{SickBroker, SickReason};
     let mut world = guarded(vec![partition(&[2, 3, 4], &[2], 2), on(&[5, 2, 3])]);
-    let sick = [Diagnosis {
+    let sick = [SickBroker {
         broker: NodeId(2),
-        illness: Illness::Unreachable,
+        illness: SickReason::Unreachable,
         peers: vec![NodeId(3), NodeId(4)],
     }];
     let mut waits = |id, sick| {

@@ -4,9 +4,9 @@ use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 
 use super::*;
 use crate::controller::partitions::leaders::{self, BrokerChange, CHANGES_PER_STEP};
-use crate::controller::safeguards::DecisionDraft;
+use crate::controller::protections::DecisionDraft;
+use crate::controller::sliced_requests;
 use crate::controller::tests::state;
-use crate::controller::works;
 use crate::records::PartitionChangeRecord;
 use crate::types::Ticket;
 
@@ -618,7 +618,7 @@ fn unwritten_last_step_restores_the_soft_state() {
     world.soft.unfinished_requests.add(Ticket(1), left);
     loop {
         let was = soft_state(&world);
-        let step = world.rule(works::step).expect("a last step");
+        let step = world.rule(sliced_requests::step).expect("a last step");
         if step.answer.is_none() {
             step.records.iter().for_each(|record| world.replay(record));
             continue;

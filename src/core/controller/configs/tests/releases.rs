@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::controller::configs::own;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::image::ConfigResource;
 use crate::keys::{self, BROKER, DEMOTED, GROUP, LEADERSHIP, Mode, TOPIC};
 use crate::types::features::METADATA_VERSION;
@@ -138,7 +138,7 @@ fn own_keys_are_hidden_from_brokers_of_3_9_and_still_count() {
         assert_eq!(world.image.config(&apart).unwrap().get(key), value);
         world.context.forwarded = true;
         clear(world, "");
-        world.rule(|view, _| assert_eq!(SafeguardPolicy::of(view).value(key), value));
+        world.rule(|view, _| assert_eq!(ProtectionPolicy::of(view).value(key), value));
         for name in ["", "1"] {
             assert_eq!(shown(world, BROKER, name, key).as_deref(), value);
         }

@@ -3,7 +3,7 @@
 use crate::controller::partitions::election::Election;
 use crate::controller::partitions::partition_change::*;
 use crate::controller::partitions::rules::ElectionRules;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::controller::tests::{World, dir, partition, summary};
 use crate::records::{PartitionRecord, VersionedRecord};
 use crate::types::features::MetadataVersion;
@@ -111,7 +111,7 @@ impl Case {
         let may_lead = |broker: i32| self.online.contains(&broker);
         let settings = crate::controller::Settings::read([].into());
         let change = PartitionChangeBuilder::new(
-            ElectionRules::new(SafeguardPolicy::resolve(image, &settings)),
+            ElectionRules::new(ProtectionPolicy::resolve(image, &settings)),
             found,
             self.min_isr,
         )

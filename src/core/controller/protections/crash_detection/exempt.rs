@@ -13,7 +13,7 @@
 use crate::controller::Settings;
 use crate::controller::configs::min_isr::MinIsrDefaults;
 use crate::controller::configs::unclean::UncleanElections;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::image::{FoundPartition, Image};
 
 /// Tells which partitions keep the sessions of their brokers running, even after a crash.
@@ -27,7 +27,7 @@ impl<'a> CrashExemptions<'a> {
     /// Returns `None` if crash detection is off, or if the operator has removed the exemptions.
     #[must_use]
     pub fn new(image: &'a Image, settings: &Settings) -> Option<Self> {
-        let policy = SafeguardPolicy::resolve(image, settings);
+        let policy = ProtectionPolicy::resolve(image, settings);
         if !policy.detects_crashes() || policy.detects_all_crashes() {
             return None;
         }

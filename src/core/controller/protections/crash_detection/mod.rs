@@ -32,7 +32,7 @@ use self::ports::{PortProbe, PortProbeRound, PortProber};
 use crate::controller::View;
 use crate::controller::brokers::sessions::Sessions;
 use crate::controller::partitions::leaders::ElectionConfigs;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::image::{Broker, ScanPosition};
 use crate::types::{BrokerEpoch, Instant, NodeId, PortState};
 
@@ -330,7 +330,7 @@ impl CrashDetector {
             return;
         };
         if suspect.fenced
-            || !SafeguardPolicy::of(view).detects_crashes()
+            || !ProtectionPolicy::of(view).detects_crashes()
             || self.investigations.contains_key(&id)
         {
             return;
@@ -418,7 +418,7 @@ impl CrashDetector {
         let suspect = view.image.broker(id)?;
         if suspect.epoch != investigation.suspect_epoch
             || suspect.fenced
-            || !SafeguardPolicy::of(view).detects_crashes()
+            || !ProtectionPolicy::of(view).detects_crashes()
         {
             return None;
         }

@@ -8,7 +8,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::controller::View;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::image::Broker;
 use crate::types::{BrokerEpoch, HostPort, Instant, NodeId, PortState};
 
@@ -183,7 +183,7 @@ impl PortProber {
             if listener.has_accepted()
                 || is_given_up
                 || listener.is_pending
-                || !SafeguardPolicy::of(view).detects_crashes()
+                || !ProtectionPolicy::of(view).detects_crashes()
             {
                 continue;
             }
@@ -216,7 +216,7 @@ impl PortProber {
 
             let listener = &mut known.listeners[scheduled.listener_index];
             listener.is_pending = probed_broker_if_unfenced(view, &listener.probe).is_some()
-                && SafeguardPolicy::of(view).detects_crashes();
+                && ProtectionPolicy::of(view).detects_crashes();
             if listener.is_pending {
                 self.outgoing_probes.push(listener.probe.clone());
             }
@@ -268,7 +268,7 @@ impl PortProber {
 
     /// The unfenced brokers none of whose listeners has accepted a connection after repeated
     /// attempts, each with the `host:port` of its first listener.
-    pub(in crate::controller::safeguards) fn unreachable_brokers(
+    pub(in crate::controller::protections) fn unreachable_brokers(
         &self,
         view: &View<'_>,
     ) -> impl Iterator<Item = (NodeId, String)> {
@@ -281,7 +281,7 @@ impl PortProber {
             .filter_map(|known| Some(&known.listeners.first()?.probe))
             .filter(|probe| {
                 probed_broker_if_unfenced(view, probe).is_some()
-                    && SafeguardPolicy::of(view).detects_crashes()
+                    && ProtectionPolicy::of(view).detects_crashes()
             })
             .map(|probe| {
                 (

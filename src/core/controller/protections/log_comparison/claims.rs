@@ -33,7 +33,7 @@ use super::comparator::LogComparator;
 use super::waiting_election::PendingClaim;
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::partitions::leaders::PARTITION_CHECKS_PER_STEP_MAX;
-use crate::controller::safeguards::{DecisionDraft, Safeguards};
+use crate::controller::protections::{DecisionDraft, Protections};
 use crate::controller::{RECORDS_PER_OPERATION_MAX, View, levels};
 use crate::image::{FoundPartition, Image, ScanPosition, TopicRef, configs};
 use crate::keys::COMPARE_MS;
@@ -44,7 +44,7 @@ use crate::types::{ApiError, ErrorCode, NodeId};
 /// The record of the comparison, and the change of the leader.
 const RECORDS_PER_ELECTION: usize = 2;
 
-impl Safeguards {
+impl Protections {
     /// The claim of the election that waits for `partition`, unless that election is on hold.
     pub(in crate::controller) fn pending_claim<'a>(
         &self,

@@ -10,9 +10,9 @@ use crate::controller::partitions::election::{Election, ElectionBasis};
 use crate::controller::partitions::leaders::ElectionConfigs;
 use crate::controller::partitions::partition_change::PartitionChangeBuilder;
 use crate::controller::partitions::rules::ElectionRules;
-use crate::controller::safeguards::broker_access::BrokerLogQueries;
-use crate::controller::safeguards::replaced_disks::PendingDirectoryAssignments;
-use crate::controller::safeguards::{HeldBrokers, SafeguardPolicy};
+use crate::controller::protections::broker_access::BrokerLogQueries;
+use crate::controller::protections::replaced_disks::PendingDirectoryAssignments;
+use crate::controller::protections::{HeldBrokers, ProtectionPolicy};
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
 use crate::types::{Instant, NodeId, Uuid};
@@ -48,7 +48,7 @@ impl<'a> LogComparator<'a> {
         view: &'a View<'a>,
         directory_assignments: &'a PendingDirectoryAssignments,
     ) -> Self {
-        let policy = SafeguardPolicy::of(view);
+        let policy = ProtectionPolicy::of(view);
         Self {
             view,
             base_wait_ms: policy.compare_ms(),

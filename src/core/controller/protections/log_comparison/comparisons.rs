@@ -15,8 +15,8 @@ use super::pacing::{self, SweepBackoff};
 use super::verdict::ComparisonVerdict;
 use super::waiting_election::{PendingClaim, WaitingElection};
 use crate::controller::partitions::election::{ElectionBasis, LeaderChoice};
-use crate::controller::safeguards::broker_access::{BrokerLogQueries, LogAnswerState};
-use crate::controller::safeguards::{DecisionDraft, SafeguardPolicy};
+use crate::controller::protections::broker_access::{BrokerLogQueries, LogAnswerState};
+use crate::controller::protections::{DecisionDraft, ProtectionPolicy};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey, ScanPosition};
 use crate::records::{Record, VersionedRecord};
@@ -74,7 +74,7 @@ pub(crate) struct LogComparisons {
     sweep_backoff: SweepBackoff,
     /// Whether we can query each broker's logs. The log comparison checks the credentials, and the
     /// detection of sick brokers relies on the result too.
-    pub(in crate::controller::safeguards) access: BrokerLogQueries,
+    pub(in crate::controller::protections) access: BrokerLogQueries,
     example_partitions: BTreeMap<ElectionStatusGroup, PartitionKey>,
     /// For each broker whose answer was missing, one partition whose election has waited for it.
     awaited_by: BTreeMap<NodeId, PartitionKey>,
@@ -272,7 +272,7 @@ impl LogComparisons {
             }
         }
 
-        if !self.is_disabled && SafeguardPolicy::of(view).sends_queries() {
+        if !self.is_disabled && ProtectionPolicy::of(view).sends_queries() {
             self.access.check_credentials_and_acls(view, broker);
         }
     }
@@ -683,7 +683,7 @@ impl LogComparisons {
             .awaited_brokers(comparator)
             .map(|id| BrokerNote::plain(id, NoteKind::Awaited, ""));
 
-        let sends_queries = SafeguardPolicy::of(view).sends_queries();
+        let sends_queries = ProtectionPolicy::of(view).sends_queries();
         let access_problems = view
             .image
             .brokers()

@@ -20,7 +20,7 @@
 
 use super::waiting_election::WaitingElection;
 use crate::controller::View;
-use crate::controller::safeguards::broker_access::BrokerLogQueries;
+use crate::controller::protections::broker_access::BrokerLogQueries;
 use crate::image::{Broker, FoundPartition};
 use crate::types::{Instant, NodeId};
 

@@ -4,11 +4,11 @@
 use super::comparator::LogComparator;
 use super::verdict::{CandidateReplica, ComparisonVerdict, ElectionCandidates, has_proof};
 use crate::controller::partitions::election::ElectionBasis;
-use crate::controller::safeguards::DecisionDraft;
-use crate::controller::safeguards::broker_access::BrokerLogQueries;
+use crate::controller::protections::DecisionDraft;
+use crate::controller::protections::broker_access::BrokerLogQueries;
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
-use crate::records::comparison::{Compared, Comparison, Doubt, Standing};
+use crate::records::comparison::{Compared, Comparison, ComparisonOutcome, Doubt};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::NodeId;
 use crate::types::holes::{Veto, find_veto};
@@ -97,7 +97,10 @@ fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
     let registered = candidates.all().map(|replica| {
         let (standing, veto) = classify_replica(replica, elected, &candidates.choice, ending.claim);
         // A denial ends the wait, so it is the reason for any answer that is still missing.
-        let lacks_answer = matches!(standing, Standing::Silent | Standing::Unfinished);
+        let lacks_answer = matches!(
+            standing,
+            ComparisonOutcome::Silent | ComparisonOutcome::Unfinished
+        );
         let denial = (lacks_answer && candidates.is_denied).then_some(Veto::Denied);
         Compared {
             broker: replica.broker,
@@ -114,7 +117,7 @@ fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
         .map(|&broker| Compared {
             broker,
             end: None,
-            standing: Standing::Down,
+            standing: ComparisonOutcome::Down,
             veto: None,
         });
     let comparison = Comparison {
@@ -172,14 +175,14 @@ fn classify_replica(
     leader: &CandidateReplica<'_>,
     choice: &CandidateReplica<'_>,
     claim: ElectionBasis,
-) -> (Standing, Option<Veto>) {
+) -> (ComparisonOutcome, Option<Veto>) {
     let Some(log) = replica.log else {
         let standing = if !replica.can_lead {
-            Standing::Down
+            ComparisonOutcome::Down
         } else if replica.is_awaited {
-            Standing::Skipped
+            ComparisonOutcome::Skipped
         } else {
-            Standing::Silent
+            ComparisonOutcome::Silent
         };
         return (standing, None);
     };
@@ -187,16 +190,16 @@ fn classify_replica(
     // The leader's log needs no check. Nor does that of the replica that Kafka would elect: if it
     // lost, the leader's log was proven better.
     if replica.broker == leader.broker || replica.broker == choice.broker {
-        return (Standing::Answered, None);
+        return (ComparisonOutcome::Answered, None);
     }
 
     // If no other replica was running, the election has not waited for the leader's answer about
     // its log.
     let Some((leader_log, choice_log)) = leader.log.zip(choice.log) else {
         let standing = if replica.can_lead {
-            Standing::Answered
+            ComparisonOutcome::Answered
         } else {
-            Standing::Down
+            ComparisonOutcome::Down
         };
         return (standing, None);
     };
@@ -213,13 +216,13 @@ fn classify_replica(
     let has_open_questions = veto.is_err() && (has_more || is_unclean);
 
     if !has_more && !has_open_questions {
-        (Standing::Answered, None)
+        (ComparisonOutcome::Answered, None)
     } else if !replica.can_lead && proof != Ok(false) {
-        (Standing::Down, None)
+        (ComparisonOutcome::Down, None)
     } else if has_open_questions {
-        (Standing::Unfinished, None)
+        (ComparisonOutcome::Unfinished, None)
     } else {
-        (Standing::Unproven, veto.ok().flatten())
+        (ComparisonOutcome::Unproven, veto.ok().flatten())
     }
 }
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use crate::controller::Settings;
 use crate::controller::partitions::election::{ElectionBasis, LeaderChoice};
-use crate::controller::safeguards::SafeguardPolicy;
-use crate::controller::safeguards::broker_access::query_listener;
+use crate::controller::protections::ProtectionPolicy;
+use crate::controller::protections::broker_access::query_listener;
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::types::{BrokerEpoch, Instant, NodeId};
 
@@ -132,7 +132,7 @@ impl ComparisonGate<'_> {
             .iter()
             .any(|id| *id != chosen && self.image.may_lead(partition, *id));
         can_other_replica_lead
-            && SafeguardPolicy::resolve(self.image, self.settings)
+            && ProtectionPolicy::resolve(self.image, self.settings)
                 .unclean_elections()
                 .allows_unclean(found.topic.config())
     }
@@ -146,7 +146,7 @@ impl ComparisonGate<'_> {
             .iter()
             .filter_map(|id| self.image.broker(NodeId(*id)))
             .filter(|broker| self.history.can_query(self.settings, broker));
-        let is_enabled = || SafeguardPolicy::resolve(self.image, self.settings).compare_ms() > 0;
+        let is_enabled = || ProtectionPolicy::resolve(self.image, self.settings).compare_ms() > 0;
         queryable.nth(1).is_some() && *self.is_enabled.get_or_init(is_enabled)
     }
 }

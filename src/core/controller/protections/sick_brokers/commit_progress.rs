@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::thresholds::SicknessThresholds;
-use crate::controller::safeguards::broker_access::{build_query, queried_partition};
+use crate::controller::protections::broker_access::{build_query, queried_partition};
 use crate::image::{Broker, Image, PartitionKey, ScanPosition};
 use crate::records::Endpoint;
 use crate::types::Instant;

@@ -4,7 +4,7 @@ use super::moves::FailoverPlanner;
 use crate::controller::partitions::leaders::{PARTITION_CHECKS_PER_STEP_MAX, registration_change};
 use crate::image::{Broker, FoundPartition, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
-use crate::types::Illness;
+use crate::types::SickReason;
 
 /// The stages of taking partitions away from a sick broker, in their order. Only a hung broker goes
 /// beyond the first.
@@ -40,14 +40,14 @@ impl Evacuation {
         &mut self,
         planner: &FailoverPlanner<'_>,
         broker: &Broker,
-        verdict: Option<Illness>,
+        verdict: Option<SickReason>,
         probation_partition: Option<PartitionKey>,
         records: &mut Vec<VersionedRecord>,
     ) -> EvacuationStatus {
         let image = planner.view.image;
         let records_max = planner.view.settings.changes_per_step;
         let id = broker.id;
-        let is_hung = verdict == Some(Illness::Hung);
+        let is_hung = verdict == Some(SickReason::Hung);
 
         let (resume_at, next_stage) = match self.stage {
             EvacuationStage::MoveLeaders => {

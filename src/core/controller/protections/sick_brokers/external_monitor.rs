@@ -11,7 +11,7 @@ use super::verdict::FollowerStallPattern;
 use crate::image::{Broker, Image};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery};
-use crate::types::{Diagnosis, Illness, Instant, NodeId, Uuid};
+use crate::types::{Instant, NodeId, SickBroker, SickReason, Uuid};
 
 /// The result of asking a broker for its applied metadata offset, with an ApiVersions request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl ExternalBrokerMonitor {
 
     /// Evaluates the brokers' answers to this round of queries, and returns a diagnosis for each
     /// broker that seems sick.
-    pub fn finish_round(&mut self, image: &Image, now: Instant) -> Vec<Diagnosis> {
+    pub fn finish_round(&mut self, image: &Image, now: Instant) -> Vec<SickBroker> {
         self.record_offsets_as_heartbeats(image, now);
         self.infer_isr_shrink_requests(now);
 
@@ -152,14 +152,14 @@ impl ExternalBrokerMonitor {
             let is_unclear = match diagnosis.illness {
                 // A broker that creates many replicas fetches for none until the last one exists.
                 // So a follower whose log is still empty does not show that its broker is sick.
-                Illness::Hung | Illness::Lagging => pattern
+                SickReason::Hung | SickReason::Lagging => pattern
                     .stalls_of_follower(diagnosis.broker)
                     .all(|stalled| stalled.follower.log_end.is_some_and(|end| end.offset == 0)),
-                Illness::Outdated => self.silent_brokers.contains(&diagnosis.broker),
+                SickReason::Outdated => self.silent_brokers.contains(&diagnosis.broker),
                 _ => false,
             };
             if is_unclear {
-                diagnosis.illness = Illness::Unknown;
+                diagnosis.illness = SickReason::Unknown;
             }
         }
         diagnoses

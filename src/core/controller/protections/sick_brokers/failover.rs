@@ -13,15 +13,15 @@ use super::moves::FailoverPlanner;
 use super::quarantine::{Quarantine, ReleaseDecision};
 use super::verdict::FollowerStallPattern;
 use crate::controller::configs::own;
-use crate::controller::safeguards::broker_access::BrokerLogQueries;
-use crate::controller::safeguards::{HeldBrokers, SafeguardPolicy, SickBrokerAction};
+use crate::controller::protections::broker_access::BrokerLogQueries;
+use crate::controller::protections::{HeldBrokers, ProtectionPolicy, SickBrokerAction};
 use crate::controller::{Settings, View};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::keys::{BROKER_CLIENT_LISTENER, SICK_BROKERS};
 use crate::records::{Record, VersionedRecord};
 use crate::types::format::list;
 use crate::types::log_end::{LogAnswer, LogQuery};
-use crate::types::{Diagnosis, Illness, Instant, NodeId, PartitionId};
+use crate::types::{Instant, NodeId, PartitionId, SickBroker, SickReason};
 
 /// Whether a heartbeat may unfence its broker, provided that Kafka's usual conditions hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(in crate::controller) enum IsrDecision {
     RefuseForNow,
 }
 
-/// The result of one periodic step of the [`SickBrokerSafeguard`].
+/// The result of one periodic step of the [`SickBrokerProtection`].
 pub(in crate::controller) struct SickBrokerStep {
     pub records: Vec<VersionedRecord>,
     /// Whether a broker has left `kraftd.sick.brokers`, so that it may get its leaders back.
@@ -58,10 +58,10 @@ struct PastQuarantine {
 
 /// The active controller's detection of sick brokers, and the failover of their partitions.
 #[derive(Debug)]
-pub(crate) struct SickBrokerSafeguard {
+pub(crate) struct SickBrokerProtection {
     monitor: BrokerMonitor,
     outgoing_queries: Vec<LogQuery>,
-    diagnoses: Vec<Diagnosis>,
+    diagnoses: Vec<SickBroker>,
     next_health_check_at: Instant,
     /// False while no partition or broker needs monitoring, so that the controller schedules no
     /// periodic health checks of the brokers.
@@ -73,7 +73,7 @@ pub(crate) struct SickBrokerSafeguard {
     isr_shrink_refused_since: BTreeMap<NodeId, Instant>,
 }
 
-impl SickBrokerSafeguard {
+impl SickBrokerProtection {
     pub(in crate::controller) fn new(settings: &Settings, image: &Image) -> Self {
         let mut monitor =
             BrokerMonitor::new(settings.session_timeout_ms, BrokerMonitor::SAMPLE_SIZE);
@@ -85,7 +85,7 @@ impl SickBrokerSafeguard {
             outgoing_queries: Vec::new(),
             diagnoses: Vec::new(),
             next_health_check_at: Instant(0),
-            needs_health_checks: SafeguardPolicy::sick_brokers(image).is_set(),
+            needs_health_checks: ProtectionPolicy::sick_brokers(image).is_set(),
             quarantines: BTreeMap::new(),
             past_quarantines: BTreeMap::new(),
             unreachable_leader_check: UnreachableLeaderCheck::default(),
@@ -104,15 +104,15 @@ impl SickBrokerSafeguard {
 
     /// The latest diagnoses of sick brokers, including the hung brokers that we keep fenced.
     #[must_use]
-    pub(crate) fn diagnoses(&self) -> &[Diagnosis] {
+    pub(crate) fn diagnoses(&self) -> &[SickBroker] {
         &self.diagnoses
     }
 
     /// The latest diagnoses of sick brokers, or none if `kraftd.sick.broker.action` is `off` by
     /// now.
-    pub(in crate::controller) fn diagnoses_if_enabled(&self, view: &View<'_>) -> &[Diagnosis] {
+    pub(in crate::controller) fn diagnoses_if_enabled(&self, view: &View<'_>) -> &[SickBroker] {
         if self.diagnoses.is_empty()
-            || SafeguardPolicy::of(view).sick_action() == SickBrokerAction::Off
+            || ProtectionPolicy::of(view).sick_action() == SickBrokerAction::Off
         {
             &[]
         } else {
@@ -143,7 +143,7 @@ impl SickBrokerSafeguard {
         let id = broker.id;
         let now = view.now.instant;
         // Most heartbeats need no lookup of this config.
-        let action = || SafeguardPolicy::of(view).sick_action();
+        let action = || ProtectionPolicy::of(view).sick_action();
 
         let previous = self.monitor.applied_offset(id);
         let has_advanced = previous.is_some_and(|previous| previous.offset != offset);
@@ -161,7 +161,7 @@ impl SickBrokerSafeguard {
             self.monitor.stop_tracking_stuck_broker(broker);
         }
 
-        let quarantined = SafeguardPolicy::sick_brokers(view.image);
+        let quarantined = ProtectionPolicy::sick_brokers(view.image);
         let has_evidence = || is_stuck || access.verified_listener(view, broker).is_some();
         self.needs_health_checks = self.needs_health_checks
             || quarantined.is_set()
@@ -198,7 +198,7 @@ impl SickBrokerSafeguard {
         let old_isr = found.state.isr();
         let leader = NodeId(found.state.leader());
         let now = view.now.instant;
-        let action = SafeguardPolicy::of(view).sick_action();
+        let action = ProtectionPolicy::of(view).sick_action();
 
         if action != SickBrokerAction::Off {
             self.monitor
@@ -260,8 +260,8 @@ impl SickBrokerSafeguard {
         view: &View<'_>,
         access: &BrokerLogQueries,
     ) -> SickBrokerStep {
-        let action = SafeguardPolicy::of(view).sick_action();
-        let listed: BTreeSet<_> = SafeguardPolicy::sick_brokers(view.image)
+        let action = ProtectionPolicy::of(view).sick_action();
+        let listed: BTreeSet<_> = ProtectionPolicy::sick_brokers(view.image)
             .ids()
             .map(NodeId)
             .collect();
@@ -363,16 +363,16 @@ impl SickBrokerSafeguard {
         // keep fenced.
         for (&broker, quarantine) in &self.quarantines {
             if self.is_fenced_and_still_hung(view, broker, quarantine) {
-                diagnoses.push(Diagnosis {
+                diagnoses.push(SickBroker {
                     broker,
-                    illness: Illness::Hung,
+                    illness: SickReason::Hung,
                     peers: Vec::new(),
                 });
             }
         }
 
         for new in &diagnoses {
-            let is_same = |old: &Diagnosis| old.broker == new.broker && old.illness == new.illness;
+            let is_same = |old: &SickBroker| old.broker == new.broker && old.illness == new.illness;
             if !self.diagnoses.iter().any(is_same) {
                 let id = new.broker;
                 let illness = new.illness.name();
@@ -439,8 +439,8 @@ impl SickBrokerSafeguard {
             }
 
             match diagnosis.illness {
-                Illness::Hung => self.start_quarantine(view, broker, Illness::Hung),
-                Illness::Unreachable => {
+                SickReason::Hung => self.start_quarantine(view, broker, SickReason::Hung),
+                SickReason::Unreachable => {
                     let is_confirmed = self.unreachable_leader_check.confirm_leader_unreachable(
                         view,
                         &self.monitor,
@@ -448,11 +448,11 @@ impl SickBrokerSafeguard {
                         &mut records,
                     );
                     if is_confirmed {
-                        self.start_quarantine(view, broker, Illness::Unreachable);
+                        self.start_quarantine(view, broker, SickReason::Unreachable);
                     }
                 }
-                Illness::Lagging => records = self.remove_lagging_follower(view, broker.id),
-                Illness::Outdated | Illness::Unknown => {}
+                SickReason::Lagging => records = self.remove_lagging_follower(view, broker.id),
+                SickReason::Outdated | SickReason::Unknown => {}
             }
         }
 
@@ -512,7 +512,7 @@ impl SickBrokerSafeguard {
     }
 
     /// Puts `broker` in quarantine, or restarts its quarantine, which begins to move its leaders.
-    fn start_quarantine(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
+    fn start_quarantine(&mut self, view: &View<'_>, broker: &Broker, illness: SickReason) {
         let id = broker.id;
         let quarantine = self.quarantines.entry(id).or_insert_with(|| {
             tracing::warn!(

@@ -17,7 +17,7 @@ use super::verdict::FollowerStallPattern;
 use crate::controller::View;
 use crate::image::{Image, PartitionKey, ScanPosition};
 use crate::records::VersionedRecord;
-use crate::types::{Diagnosis, Illness, Instant, NodeId};
+use crate::types::{Instant, NodeId, SickBroker, SickReason};
 
 /// A running test of whether followers can fetch one partition from its leader.
 #[derive(Clone, Copy, Debug)]
@@ -128,14 +128,14 @@ impl UnreachableLeaderCheck {
     pub(super) fn record_followers_stalled_on_many_leaders(
         &mut self,
         mut followers: Vec<NodeId>,
-        diagnoses: &[Diagnosis],
+        diagnoses: &[SickBroker],
         retention_ms: u64,
         now: Instant,
     ) {
         let is_explained = |id: NodeId| {
             diagnoses
                 .iter()
-                .any(|diagnosis| diagnosis.illness != Illness::Unknown && diagnosis.broker == id)
+                .any(|diagnosis| diagnosis.illness != SickReason::Unknown && diagnosis.broker == id)
         };
         followers.retain(|id| !is_explained(*id));
 
@@ -147,10 +147,10 @@ impl UnreachableLeaderCheck {
 
     /// Ends the tests of followers' network links for the leaders that are no longer diagnosed as
     /// unreachable.
-    pub(super) fn drop_obsolete_fetch_tests(&mut self, diagnoses: &[Diagnosis]) {
+    pub(super) fn drop_obsolete_fetch_tests(&mut self, diagnoses: &[SickBroker]) {
         self.fetch_tests.retain(|suspect, _| {
             diagnoses.iter().any(|diagnosis| {
-                diagnosis.broker == *suspect && diagnosis.illness == Illness::Unreachable
+                diagnosis.broker == *suspect && diagnosis.illness == SickReason::Unreachable
             })
         });
     }

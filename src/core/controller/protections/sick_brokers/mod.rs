@@ -118,6 +118,6 @@ mod thresholds;
 mod verdict;
 
 pub use external_monitor::{ExternalBrokerMonitor, OffsetQueryResult};
-pub(super) use failover::SickBrokerSafeguard;
+pub(super) use failover::SickBrokerProtection;
 pub(in crate::controller) use failover::{IsrDecision, UnfenceDecision};
 pub use monitor::BrokerMonitor;

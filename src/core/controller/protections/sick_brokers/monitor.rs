@@ -8,7 +8,7 @@ use super::commit_progress::CommitProgress;
 use super::partition_progress::ObservedTimeRange;
 use super::sample::MonitoredPartitions;
 use super::thresholds::SicknessThresholds;
-use crate::controller::safeguards::broker_access::{build_query, queried_partition};
+use crate::controller::protections::broker_access::{build_query, queried_partition};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::records::Endpoint;
 use crate::types::log_end::{LogAnswer, LogQuery, NoLogEnd, Wanted};

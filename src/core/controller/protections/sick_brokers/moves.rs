@@ -7,10 +7,10 @@ use crate::controller::configs::min_isr::MinIsrDefaults;
 use crate::controller::partitions::leaders::{ElectionConfigs, PARTITION_CHECKS_PER_STEP_MAX};
 use crate::controller::partitions::partition_change::PartitionChangeBuilder;
 use crate::controller::partitions::rules::ElectionRules;
-use crate::controller::safeguards::SafeguardPolicy;
+use crate::controller::protections::ProtectionPolicy;
 use crate::image::{FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
-use crate::types::{Illness, NodeId};
+use crate::types::{NodeId, SickReason};
 
 /// Builds the `PartitionChangeRecord`s for the failover of sick brokers, from the metadata and the
 /// brokers' observed health. It changes no state: a record has an effect only if the caller writes
@@ -28,7 +28,7 @@ impl<'a> FailoverPlanner<'a> {
         Self {
             view,
             monitor,
-            rules: ElectionRules::new(SafeguardPolicy::of(view)),
+            rules: ElectionRules::new(ProtectionPolicy::of(view)),
             election_configs: ElectionConfigs::new(view),
             min_isr_defaults: MinIsrDefaults::new(view.image, view.settings.min_isr()),
         }
@@ -137,7 +137,7 @@ impl<'a> FailoverPlanner<'a> {
     pub(super) fn plan_leader_move(
         &self,
         found: FoundPartition<'a>,
-        verdict: Option<Illness>,
+        verdict: Option<SickReason>,
     ) -> Option<VersionedRecord> {
         let partition = found.state;
 
@@ -165,7 +165,7 @@ impl<'a> FailoverPlanner<'a> {
         })?;
 
         // An unreachable leader can still work as a follower, so it stays in the ISR.
-        let isr = if is_alone_in_isr || verdict == Some(Illness::Hung) {
+        let isr = if is_alone_in_isr || verdict == Some(SickReason::Hung) {
             isr_without(found, partition.leader())
         } else {
             partition.isr().to_vec()

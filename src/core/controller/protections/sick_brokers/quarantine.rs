@@ -12,13 +12,13 @@ use crate::controller::View;
 use crate::controller::partitions::leaders::PARTITION_CHECKS_PER_STEP_MAX;
 use crate::image::{Broker, FoundPartition, ScanPosition};
 use crate::records::VersionedRecord;
-use crate::types::{BrokerEpoch, Illness, Instant};
+use crate::types::{BrokerEpoch, Instant, SickReason};
 
 /// The illness that was diagnosed for one registration of a broker.
 #[derive(Clone, Copy, Debug)]
 struct BrokerEpochDiagnosis {
     broker_epoch: BrokerEpoch,
-    illness: Illness,
+    illness: SickReason,
 }
 
 /// Whether a broker is removed from `kraftd.sick.brokers` now.
@@ -62,7 +62,7 @@ impl Quarantine {
 
     /// Restarts the quarantine after a new diagnosis, and begins to move the broker's leaders. A
     /// running trial as a leader counts as failed.
-    pub(super) fn on_verdict(&mut self, view: &View<'_>, broker: &Broker, illness: Illness) {
+    pub(super) fn on_verdict(&mut self, view: &View<'_>, broker: &Broker, illness: SickReason) {
         self.fail_probation(view);
         *self = Self {
             verdict: Some(BrokerEpochDiagnosis {
@@ -77,7 +77,7 @@ impl Quarantine {
     /// Withdraws the diagnosis "hung", because the broker has applied more metadata.
     pub(super) fn on_metadata_applied(&mut self) {
         self.verdict
-            .take_if(|verdict| verdict.illness == Illness::Hung);
+            .take_if(|verdict| verdict.illness == SickReason::Hung);
     }
 
     /// Ends the broker's trial as a leader as failed, if one is running, and extends the backoff
@@ -126,7 +126,7 @@ impl Quarantine {
         if status == EvacuationStatus::Finished {
             self.evacuation = None;
             self.verdict
-                .take_if(|verdict| verdict.illness != Illness::Hung);
+                .take_if(|verdict| verdict.illness != SickReason::Hung);
         }
         records
     }

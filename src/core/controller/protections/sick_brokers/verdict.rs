@@ -9,7 +9,7 @@ use super::monitor::{BrokerMonitor, max_sick_brokers};
 use super::partition_progress::{FollowerStall, PartitionProgress, ReplicaProgress};
 use super::thresholds::SicknessThresholds;
 use crate::image::{Image, PartitionKey};
-use crate::types::{Diagnosis, Illness, Instant, NodeId};
+use crate::types::{Instant, NodeId, SickBroker, SickReason};
 
 /// What the other followers of a partition do while one follower stalls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -389,32 +389,32 @@ impl<'a> FollowerStallPattern<'a> {
     }
 
     /// The most serious illness that fits the broker, without regard to other brokers' diagnoses.
-    fn illness(&self, id: NodeId) -> Option<Illness> {
+    fn illness(&self, id: NodeId) -> Option<SickReason> {
         let is_applying_large_change = self
             .monitor
             .applied_offset(id)
             .is_some_and(|applied| applied.is_applying_large_change(self.thresholds));
 
         if self.is_hung(id) {
-            Some(Illness::Hung)
+            Some(SickReason::Hung)
         } else if self.is_unreachable(id) {
-            Some(Illness::Unreachable)
+            Some(SickReason::Unreachable)
         } else if self
             .stalls_of_follower(id)
             .any(|stalled| self.is_lagging(stalled))
         {
-            Some(Illness::Lagging)
+            Some(SickReason::Lagging)
         } else if !is_applying_large_change
             && self.is_metadata_stuck(id, self.thresholds.session_ms)
         {
-            Some(Illness::Outdated)
+            Some(SickReason::Outdated)
         } else {
             None
         }
     }
 
     /// The diagnoses of the active brokers that seem sick, in the order of their ids.
-    pub(super) fn diagnoses(&self) -> Vec<Diagnosis> {
+    pub(super) fn diagnoses(&self) -> Vec<SickBroker> {
         let mut illnesses: BTreeMap<_, _> = self
             .active_brokers()
             .filter_map(|id| Some((id, self.illness(id)?)))
@@ -424,23 +424,25 @@ impl<'a> FollowerStallPattern<'a> {
         let failed_leaders = sorted_unique(
             illnesses
                 .iter()
-                .filter(|(_, illness)| matches!(illness, Illness::Hung | Illness::Unreachable))
+                .filter(|(_, illness)| {
+                    matches!(illness, SickReason::Hung | SickReason::Unreachable)
+                })
                 .map(|(id, _)| *id),
         );
         let is_explained =
             |stalled: &ConfirmedStall<'_>| failed_leaders.binary_search(&stalled.leader).is_ok();
         illnesses.retain(|id, illness| {
-            *illness != Illness::Lagging || !self.stalls_of_follower(*id).all(is_explained)
+            *illness != SickReason::Lagging || !self.stalls_of_follower(*id).all(is_explained)
         });
 
         // Too many sick brokers point to a common cause, so none of them gets the blame.
         let actionable: Vec<_> = illnesses
             .values_mut()
-            .filter(|illness| **illness != Illness::Outdated)
+            .filter(|illness| **illness != SickReason::Outdated)
             .collect();
         if actionable.len() > max_sick_brokers(self.image) {
             for illness in actionable {
-                *illness = Illness::Unknown;
+                *illness = SickReason::Unknown;
             }
         }
 
@@ -448,21 +450,21 @@ impl<'a> FollowerStallPattern<'a> {
             if !is_explained(stalled) && self.is_stall_worth_reporting(stalled) {
                 illnesses
                     .entry(stalled.follower.id)
-                    .or_insert(Illness::Unknown);
+                    .or_insert(SickReason::Unknown);
             }
         }
 
         // The diagnosis "outdated" means that the broker applies no metadata but still replicates.
         // A stall as a follower contradicts that.
         for (id, illness) in &mut illnesses {
-            if *illness == Illness::Outdated && self.leaders_stalled_behind.contains_key(id) {
-                *illness = Illness::Unknown;
+            if *illness == SickReason::Outdated && self.leaders_stalled_behind.contains_key(id) {
+                *illness = SickReason::Unknown;
             }
         }
 
         illnesses
             .into_iter()
-            .map(|(broker, illness)| Diagnosis {
+            .map(|(broker, illness)| SickBroker {
                 broker,
                 illness,
                 peers: self.brokers_involved_in_stalls(broker, illness),
@@ -472,13 +474,13 @@ impl<'a> FollowerStallPattern<'a> {
 
     /// The leaders behind which `broker` stalls, or, if it is unreachable, the followers that stall
     /// behind it.
-    fn brokers_involved_in_stalls(&self, broker: NodeId, illness: Illness) -> Vec<NodeId> {
+    fn brokers_involved_in_stalls(&self, broker: NodeId, illness: SickReason) -> Vec<NodeId> {
         match illness {
-            Illness::Unreachable => sorted_unique(
+            SickReason::Unreachable => sorted_unique(
                 self.stalls_behind_leader(broker)
                     .map(|stalled| stalled.follower.id),
             ),
-            Illness::Unknown => {
+            SickReason::Unknown => {
                 let leaders = self.leaders_stalled_behind.get(&broker);
                 sorted_unique(leaders.into_iter().flatten().copied())
             }

@@ -1,4 +1,4 @@
-//! The settings of deleted topics. `compat/agreement/` asks Kafka's own classes.
+//! The settings of deleted topics. `compat/broker_metadata/` asks Kafka's own classes.
 
 use super::*;
 use crate::controller::RECORDS_PER_OPERATION_MAX;

@@ -79,8 +79,8 @@ async fn recorded_brokers_report_what_their_files_had() {
     for release in ["3.9.2", "4.4.0"] {
         let root = env!("CARGO_MANIFEST_DIR");
         let text = std::fs::read_to_string(format!("{root}/../../fixtures/{release}/log-ends.tsv"));
-        for scene in text.unwrap().split("\n#") {
-            let lines = |kind| scene.lines().filter_map(move |it| it.strip_prefix(kind));
+        for scenario in text.unwrap().split("\n#") {
+            let lines = |kind| scenario.lines().filter_map(move |it| it.strip_prefix(kind));
             let logs = Vec::from_iter(lines("log\t").map(|it| Vec::from_iter(it.split('\t'))));
             let partitions = Vec::from_iter(logs.iter().map(|fields| recorded_partition(fields)));
             let broker = lines("broker\t").next().unwrap().parse().unwrap();

@@ -5,7 +5,7 @@ use kraftd_core::types::{BrokerEpoch, Instant, SecurityProtocol};
 
 use super::brokers::{BROKER, partitions};
 use super::*;
-use crate::client::brokers::{Pool, SafeguardClient, Target};
+use crate::client::brokers::{Pool, ProtectionClient, Target};
 use kraftd_config::HostPort;
 
 impl Server {
@@ -23,7 +23,7 @@ impl Server {
         serving
     }
 
-    /// Accepts a connection of the safeguards, and responds to ListOffsets without a partition.
+    /// Accepts a connection of the protections, and responds to ListOffsets without a partition.
     async fn serve_sample(&self) -> Serving {
         let mut serving = self.accept().await;
         serving.greet().await;
@@ -89,11 +89,11 @@ async fn pool_blames_a_broker_only_for_a_new_connection() {
 }
 
 #[tokio::test]
-async fn sample_of_the_safeguards_is_repeated_over_a_new_connection() {
+async fn sample_of_the_protections_is_repeated_over_a_new_connection() {
     let server = Server::new().await;
     let (tell, mut events) = unbounded_channel();
     let tell = move |event| drop(tell.send(event));
-    let client = SafeguardClient::new(Some(settings()), "cluster", Handle::current(), tell);
+    let client = ProtectionClient::new(Some(settings()), "cluster", Handle::current(), tell);
     let query = LogQuery {
         broker: NodeId(1),
         epoch: BrokerEpoch(1),

@@ -8,9 +8,9 @@ mod jvm;
 mod peers;
 mod refused;
 mod reload;
+mod revalidation;
 mod self_test;
 mod settings;
-mod standing;
 mod strict;
 mod variants;
 

@@ -4,8 +4,8 @@ use super::deadlines::FAILING;
 use super::late_hosts::{WITH_ELR, WITHOUT_ELR, last_leader_back};
 use super::{Brokers, answering, with_logs_up_to};
 use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
-use crate::controller::safeguards::ComparisonCounts;
-use crate::controller::safeguards::log_comparison::pacing::SweepBackoff;
+use crate::controller::protections::ComparisonCounts;
+use crate::controller::protections::log_comparison::pacing::SweepBackoff;
 use crate::controller::tests::{World, partition};
 use crate::keys::{BROKER, COMPARE_MS, MIN_ISR};
 use crate::types::{Instant, Uuid};
@@ -60,7 +60,7 @@ fn broker_that_fails_before_a_backlog_is_asked_again_after_it() {
     world.run_until_led(102, &[1, 2, 3], FAILING);
 
     // Other work keeps the due sweep from running.
-    let comparisons = &mut world.soft.safeguards.comparisons;
+    let comparisons = &mut world.soft.protections.comparisons;
     comparisons.on_step_postponed(Instant(world.now_ms));
     world.now_ms += 70_000;
 
@@ -90,7 +90,7 @@ fn long_queue_pauses_the_wait_only_for_a_broker_that_answers() {
         let mut counts = ComparisonCounts::default();
         world
             .soft
-            .safeguards
+            .protections
             .drain_comparison_counts_into(&mut counts);
         assert_eq!((counts.compared, counts.incomplete), (6_105, incomplete));
     }

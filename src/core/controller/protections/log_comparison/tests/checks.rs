@@ -6,7 +6,7 @@ use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::periodic;
 use crate::controller::tests::{World, partition};
 use crate::keys::BROKER;
-use crate::records::comparison::{Comparison, Standing};
+use crate::records::comparison::{Comparison, ComparisonOutcome};
 use crate::types::Uuid;
 use crate::types::holes::Veto;
 use crate::types::log_end::{Details, FoundBatch, LogAnswer, LogQuery, LogSize, NoLogEnd};
@@ -51,9 +51,9 @@ impl World {
     /// Lets 100 ms pass. Returns the records of the comparisons that have ended.
     fn endings(&mut self, brokers: Brokers) -> Vec<Comparison> {
         self.now_ms += 100;
-        let queries = self.soft.safeguards.comparisons.take_queries();
+        let queries = self.soft.protections.comparisons.take_queries();
         for answer in queries.into_iter().filter_map(brokers) {
-            self.rule(|view, soft| soft.safeguards.comparisons.on_answer(view, &answer));
+            self.rule(|view, soft| soft.protections.comparisons.on_answer(view, &answer));
         }
 
         let mut endings = Vec::new();
@@ -69,7 +69,7 @@ impl World {
 
 #[test]
 fn check_that_does_not_pass_leaves_the_choice_and_its_reason() {
-    use Standing::{Answered, Unfinished, Unproven};
+    use ComparisonOutcome::{Answered, Unfinished, Unproven};
     let sizes_denied: Brokers = |query| {
         changed(query, |_, details| {
             details.size = details.size.and(Some(LogSize::Denied));
@@ -147,14 +147,14 @@ fn broker_has_one_query_for_batches_at_a_time_and_it_is_bounded() {
 
     // The query for batches gets no answer, for longer than any other one would be awaited.
     while world.now_ms < 9_000 {
-        for query in world.soft.safeguards.comparisons.take_queries() {
+        for query in world.soft.protections.comparisons.take_queries() {
             let partitions = query.partitions.iter();
             let count = partitions.filter(|one| one.asks_for_batches()).count();
             if count > 0 {
                 batch_counts.push(count);
             } else {
                 let answer = intact(query);
-                world.rule(|view, soft| soft.safeguards.comparisons.on_answer(view, &answer));
+                world.rule(|view, soft| soft.protections.comparisons.on_answer(view, &answer));
             }
         }
         world.now_ms += 100;

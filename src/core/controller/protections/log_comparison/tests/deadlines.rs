@@ -44,7 +44,7 @@ impl World {
     }
 
     pub(super) fn awaited(&mut self) -> Vec<i32> {
-        let notes = self.rule(|view, soft| soft.safeguards.notes(view, &soft.brokers));
+        let notes = self.rule(|view, soft| soft.protections.notes(view, &soft.brokers));
         let awaited = notes
             .iter()
             .filter(|noted| noted.kind() == NoteKind::Awaited);
@@ -113,7 +113,7 @@ fn broker_behind_a_firewall_counts_as_reachable_soon_after_its_repair() {
             world.ready(&[1]);
             world.advance(brokers);
         }
-        let access = &world.soft.safeguards.comparisons.access;
+        let access = &world.soft.protections.comparisons.access;
         assert_eq!(
             access.unfenced_period(NodeId(1)).is_unresponsive,
             is_unresponsive

@@ -123,13 +123,13 @@ impl World {
         self.now_ms += 10;
         for answer in self
             .soft
-            .safeguards
+            .protections
             .comparisons
             .take_queries()
             .into_iter()
             .filter_map(brokers)
         {
-            self.rule(|view, soft| soft.safeguards.comparisons.on_answer(view, &answer));
+            self.rule(|view, soft| soft.protections.comparisons.on_answer(view, &answer));
         }
         while periodic::next_due(&self.soft).0 <= self.now_ms {
             let (before, is_requested) = (
@@ -182,7 +182,7 @@ impl World {
 
     fn note_kinds(&mut self) -> Vec<NoteKind> {
         let notes = self
-            .rule(|view, soft| soft.safeguards.notes(view, &soft.brokers))
+            .rule(|view, soft| soft.protections.notes(view, &soft.brokers))
             .into_iter();
         notes
             .map(|it| it.kind())
@@ -201,7 +201,7 @@ fn requested_election_responds_after_the_comparison_and_within_its_timeout() {
         let mut tally = super::ComparisonCounts::default();
         world
             .soft
-            .safeguards
+            .protections
             .comparisons
             .drain_counts_into(&mut tally);
         assert_eq!([tally.compared, tally.overruled, tally.incomplete], [5; 3]);
@@ -398,6 +398,6 @@ fn removal_of_a_broker_begins_no_wait_while_it_counts() {
     let request = UnregisterBrokerRequest::default().with_broker_id(1.into());
     world.rule(|view, soft| {
         assert!(unregister::broker(view, soft, &request).is_ok());
-        assert_eq!(soft.safeguards.comparisons.due(), Instant::NEVER);
+        assert_eq!(soft.protections.comparisons.due(), Instant::NEVER);
     });
 }

@@ -5,7 +5,7 @@ use kafka_protocol::messages::broker_registration_request::Listener;
 use super::{Brokers, answering, batch_at, offline, offline_with_key};
 use crate::controller::Request;
 use crate::controller::partitions::election::{ElectionBasis, UNCLEAN_ELECTION_CONFIG};
-use crate::controller::safeguards::log_comparison::verdict::{
+use crate::controller::protections::log_comparison::verdict::{
     CandidateReplica, ComparisonVerdict, ElectionCandidates,
 };
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};

@@ -2,22 +2,22 @@
 
 use super::cluster::{Cluster, Fault};
 use super::observed::{FIRST, Observed, TOPIC};
-use crate::controller::safeguards::IsrDecision;
-use crate::controller::safeguards::sick_brokers::fault_isolation::UnreachableLeaderCheck;
-use crate::controller::safeguards::sick_brokers::quarantine::Quarantine;
+use crate::controller::protections::IsrDecision;
+use crate::controller::protections::sick_brokers::fault_isolation::UnreachableLeaderCheck;
+use crate::controller::protections::sick_brokers::quarantine::Quarantine;
 use crate::controller::tests::broker_states::{self, BrokerState, SUBJECT};
 use crate::controller::tests::{World, dir, partition};
 use crate::keys::{self, BROKER, SICK_ACTION, SICK_BROKERS};
 use crate::records::PartitionRecord;
 use crate::types::log_end::{LogAnswer, LogEnd};
-use crate::types::{Illness, Instant, NodeId};
+use crate::types::{Instant, NodeId, SickReason};
 
 type Event = fn(&mut Observed);
 
 #[test]
 fn each_pattern_without_a_failed_leader_has_its_verdict() {
     use Fault::{DataFiles, Link, Metadata, None, Pause, Unreachable};
-    use Illness::{Lagging, Outdated, Unknown};
+    use SickReason::{Lagging, Outdated, Unknown};
     for (faults, expected) in [
         ([None, None, None], &[][..]),
         ([Pause, None, None], &[]),
@@ -35,7 +35,7 @@ fn each_pattern_without_a_failed_leader_has_its_verdict() {
         cluster.faults[1..].copy_from_slice(&faults);
         cluster.within(20, |_| false);
 
-        let diagnoses = cluster.world.soft.safeguards.sick_brokers.diagnoses();
+        let diagnoses = cluster.world.soft.protections.sick_brokers.diagnoses();
         let verdicts = diagnoses
             .iter()
             .map(|diagnosis| (diagnosis.broker.0, diagnosis.illness));
@@ -55,7 +55,7 @@ fn follower_that_resumes_last_is_not_blamed_at_once() {
         cluster.faults[3] = Fault::Link;
         cluster.within(delay_s, |_| false);
 
-        let has_verdict = cluster.verdicts.contains(&(3, Illness::Lagging));
+        let has_verdict = cluster.verdicts.contains(&(3, SickReason::Lagging));
         assert_eq!(has_verdict, is_blamed, "{delay_s} s");
     }
 }
@@ -119,7 +119,7 @@ fn another_running_broker_in_trouble_blocks_the_failover() {
 
         cluster.faults[1] = Fault::Disk;
         let has_moved = cluster.within(20, |cluster| cluster.world.led_by(1) == 0);
-        assert!(cluster.verdicts.contains(&(1, Illness::Hung)), "{name}");
+        assert!(cluster.verdicts.contains(&(1, SickReason::Hung)), "{name}");
         assert_eq!(has_moved, is_moved, "{name}");
     }
 }
@@ -128,7 +128,7 @@ fn another_running_broker_in_trouble_blocks_the_failover() {
 fn decide_isr(world: &mut World, new_isr: &[i32], min_isr: usize) -> IsrDecision {
     world.rule(|view, soft| {
         let found = view.image.find(FIRST).unwrap();
-        soft.safeguards
+        soft.protections
             .sick_brokers
             .decide_isr_change(view, found, new_isr, min_isr)
     })
@@ -358,7 +358,7 @@ fn hung(partitions: Vec<PartitionRecord>, watermarks: &[i64]) -> Observed {
 }
 
 /// Returns the leader and the ISR of the first partition afterwards.
-fn move_leader(cluster: &mut Observed, verdict: Option<Illness>) -> (i32, Vec<i32>) {
+fn move_leader(cluster: &mut Observed, verdict: Option<SickReason>) -> (i32, Vec<i32>) {
     cluster.act(|planner, records| {
         let found = planner.view.image.find(FIRST).unwrap();
         records.extend(planner.plan_leader_move(found, verdict));
@@ -385,14 +385,14 @@ fn hung_leader_stays_while_it_may_commit_or_the_isr_is_at_its_minimum() {
         let mut cluster = hung(vec![partition(&[1, 2, 3], isr, 1)], watermarks);
         cluster.pass_to(second * 1_000);
 
-        let (found, _) = move_leader(&mut cluster, Some(Illness::Hung));
+        let (found, _) = move_leader(&mut cluster, Some(SickReason::Hung));
         assert_eq!(found, leader, "{isr:?}, {watermarks:?}, second {second}");
     }
 }
 
 #[test]
 fn verdict_decides_whether_a_sick_leader_leaves_the_isr_and_yields_to_the_elr() {
-    use Illness::{Hung, Unreachable};
+    use SickReason::{Hung, Unreachable};
     let in_sync = partition(&[1, 2, 3], &[1, 2, 3], 1);
     let alone = PartitionRecord {
         eligible_leader_replicas: Some(vec![3]),
@@ -471,7 +471,11 @@ fn hung_broker_is_fenced_only_if_its_verdict_outlasts_the_evacuation() {
             cluster.pass_to(5_000);
             let mut quarantine = cluster.world.rule(|view, _| {
                 let mut quarantine = Quarantine::new(view, 0);
-                quarantine.on_verdict(view, view.image.broker(NodeId(1)).unwrap(), Illness::Hung);
+                quarantine.on_verdict(
+                    view,
+                    view.image.broker(NodeId(1)).unwrap(),
+                    SickReason::Hung,
+                );
                 quarantine
             });
 

@@ -11,7 +11,7 @@ use crate::controller::{Request, periodic};
 use crate::image::Partition;
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
 use crate::types::log_end::{LogAnswer, LogEnd, LogQuery, Wanted};
-use crate::types::{Illness, NodeId, PartitionId, Uuid};
+use crate::types::{NodeId, PartitionId, SickReason, Uuid};
 
 const ID: Uuid = Uuid::from_u128(0x70);
 const LISTS: [[i32; 3]; 6] = [
@@ -50,7 +50,7 @@ struct Logs {
 pub(super) struct Cluster {
     pub world: World,
     pub faults: [Fault; 4],
-    pub verdicts: BTreeSet<(i32, Illness)>,
+    pub verdicts: BTreeSet<(i32, SickReason)>,
     /// If set, only the partitions that this broker leads get writes.
     pub only_busy_leader: Option<usize>,
     logs: [Logs; 6],
@@ -121,8 +121,8 @@ impl Cluster {
         (1..=3).for_each(|id| self.send_heartbeat(id));
         let soft = &mut self.world.soft;
         for query in [
-            soft.safeguards.comparisons.take_queries(),
-            soft.safeguards.sick_brokers.take_queries(),
+            soft.protections.comparisons.take_queries(),
+            soft.protections.sick_brokers.take_queries(),
         ]
         .concat()
         {
@@ -134,7 +134,7 @@ impl Cluster {
                 .iter()
                 .for_each(|it| self.world.replay(it));
         }
-        let diagnoses = self.world.soft.safeguards.sick_brokers.diagnoses().iter();
+        let diagnoses = self.world.soft.protections.sick_brokers.diagnoses().iter();
         self.verdicts
             .extend(diagnoses.map(|it| (it.broker.0, it.illness)));
     }
@@ -235,8 +235,8 @@ impl Cluster {
             .collect());
         let answer = LogAnswer { query, ends };
         self.world.rule(|view, soft| {
-            soft.safeguards.comparisons.on_answer(view, &answer);
-            soft.safeguards.sick_brokers.on_answer(view, &answer);
+            soft.protections.comparisons.on_answer(view, &answer);
+            soft.protections.sick_brokers.on_answer(view, &answer);
         });
     }
 }

@@ -13,12 +13,12 @@ use crate::controller::tests::{World, partition};
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord};
 use crate::types::log_end::{LogAnswer, LogEnd, QueryFailure, Wanted};
-use crate::types::{Illness, Instant, NodeId, PartitionId, Uuid};
+use crate::types::{Instant, NodeId, PartitionId, SickReason, Uuid};
 
-const FAULTS: [(Fault, Illness, u64); 3] = [
-    (Fault::Disk, Illness::Hung, 15),
-    (Fault::DataFiles, Illness::Hung, 25),
-    (Fault::Unreachable, Illness::Unreachable, 15),
+const FAULTS: [(Fault, SickReason, u64); 3] = [
+    (Fault::Disk, SickReason::Hung, 15),
+    (Fault::DataFiles, SickReason::Hung, 25),
+    (Fault::Unreachable, SickReason::Unreachable, 15),
 ];
 
 #[test]
@@ -32,7 +32,7 @@ fn leaders_move_and_return() {
             assert!(has_moved, "{fault:?} {has_login} {:?}", it.verdicts);
             it.world.reset_soft();
             let is_wrong = |it: &Cluster| {
-                it.is_fenced(1) != (illness == Illness::Hung) || it.world.led_by(1) > 1
+                it.is_fenced(1) != (illness == SickReason::Hung) || it.world.led_by(1) > 1
             };
             assert!(!it.within(600, is_wrong), "{fault:?} {has_login}");
             it.faults[1] = Fault::None;
@@ -50,7 +50,7 @@ fn report_names_the_broker_and_moves_nothing() {
             let last = it
                 .world
                 .soft
-                .safeguards
+                .protections
                 .sick_brokers
                 .diagnoses()
                 .iter()
@@ -67,7 +67,12 @@ fn report_names_the_broker_and_moves_nothing() {
             );
             it.faults[1] = Fault::None;
             assert!(it.within(5, |it| {
-                it.world.soft.safeguards.sick_brokers.diagnoses().is_empty()
+                it.world
+                    .soft
+                    .protections
+                    .sick_brokers
+                    .diagnoses()
+                    .is_empty()
             }));
         }
     }
@@ -148,7 +153,7 @@ fn outdated_broker_is_not_fenced_for_a_topic_that_it_cannot_know() {
         .topic("u", id, vec![partition(&[2, 3, 1], &[2, 3, 1], 2)]);
     assert!(it.world.rule(|view, soft| {
         let found = view.image.partition(id, PartitionId(0)).unwrap();
-        soft.safeguards
+        soft.protections
             .sick_brokers
             .decide_isr_change(view, found, &[2, 3], 2)
             == IsrDecision::Allow
@@ -237,11 +242,11 @@ fn rejection_at_another_listener_keeps_the_login() {
         for is_other in [true, false] {
             let (mut query, ends) = (usual.clone(), Err(QueryFailure::Rejected(String::new())));
             query.port += u16::from(is_other);
-            soft.safeguards
+            soft.protections
                 .comparisons
                 .on_answer(view, &LogAnswer { query, ends });
             assert_eq!(
-                soft.safeguards
+                soft.protections
                     .comparisons
                     .access
                     .verified_listener(view, broker)

@@ -1,8 +1,8 @@
 //! A cluster with a monitor whose observations a test sets, to check one step of a rule alone.
 
-use crate::controller::safeguards::sick_brokers::BrokerMonitor;
-use crate::controller::safeguards::sick_brokers::moves::FailoverPlanner;
-use crate::controller::safeguards::sick_brokers::partition_progress::ObservedTimeRange;
+use crate::controller::protections::sick_brokers::BrokerMonitor;
+use crate::controller::protections::sick_brokers::moves::FailoverPlanner;
+use crate::controller::protections::sick_brokers::partition_progress::ObservedTimeRange;
 use crate::controller::tests::World;
 use crate::image::PartitionKey;
 use crate::keys::BROKER;

@@ -1,7 +1,7 @@
 //! The start and the end of a probation, with each possible result of each check.
 
 use super::observed::{Observed, TOPIC};
-use crate::controller::safeguards::sick_brokers::quarantine::{Quarantine, ReleaseDecision};
+use crate::controller::protections::sick_brokers::quarantine::{Quarantine, ReleaseDecision};
 use crate::controller::tests::{dir, partition};
 use crate::keys::{BROKER, DEMOTED, SICK_BROKERS};
 use crate::records::PartitionRecord;

@@ -1,4 +1,4 @@
-//! `make scenes`: selects tests of the program `compat`, and runs each with what it needs.
+//! `make system-tests`: selects tests of the program `compat`, and runs each with what it needs.
 //!
 //! A test's name begins with its suite, which is its folder, and ends with its group, as in
 //! `quorum::faults::quorum_survives_leader_faults::test`. `protocol-tests/runs/` adds the group.
@@ -98,7 +98,7 @@ pub(crate) fn run() -> Outcome {
 
     let program = build_program()?;
     let listing = output(Command::new(&program).arg("--list"), &[0])?;
-    let all_tests = scenes_in(&listing);
+    let all_tests = system_tests_in(&listing);
     check_names(
         "S",
         &filter.suites,
@@ -123,9 +123,10 @@ pub(crate) fn run() -> Outcome {
         return Ok(());
     }
 
-    // All scenes together would take hours, so nobody asks for them by leaving the filters out.
+    // All system tests together would take hours, so nobody asks for them by leaving the filters
+    // out.
     if suites.is_empty() && groups.is_empty() && words.is_empty() {
-        let advice = "Select scenes with S=suite, GROUP=group or T=word. LIST=1 lists them.";
+        let advice = "Select system tests with S=suite, GROUP=group or T=word. LIST=1 lists them.";
         return Err(advice.into());
     }
 
@@ -145,7 +146,7 @@ fn build_program() -> Outcome<String> {
 }
 
 /// Leaves out the unit tests of the files that `protocol-tests/` shares: that program runs them.
-fn scenes_in(listing: &str) -> Vec<&str> {
+fn system_tests_in(listing: &str) -> Vec<&str> {
     let tests = listing
         .lines()
         .filter_map(|line| line.strip_suffix(": test"));
@@ -178,8 +179,9 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
         return Err(format!("The suite of {test} has no row in suites.rs.").into());
     }
 
-    // This scene allows no election, and followers replace a leader that is silent for 500 ms. One
-    // step of an unoptimised leader takes that long if it has to share its core with other scenes.
+    // This system test allows no election, and followers replace a leader that is silent for 500
+    // ms. One step of an unoptimised leader takes that long if it has to share its core with other
+    // system tests.
     let (solitary_tests, shared_tests): (Vec<&str>, Vec<&str>) = shared_tests
         .into_iter()
         .partition(|test| test.contains("whole_return"));
@@ -217,7 +219,7 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
     }
     check_prerequisites(needs)?;
 
-    // These scenes get their large cluster, and its mock brokers, from other programs.
+    // These system tests get their large cluster, and its mock brokers, from other programs.
     let measures_memory = shared_tests.iter().any(|test| suite_of(test) == "memory");
     if measures_memory || !solitary_tests.is_empty() {
         let mut build = command("cargo build --example generate --example crowd");
@@ -229,7 +231,7 @@ fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
         has_passed &= batch.status()?.success();
     }
     if !has_passed {
-        return Err("Some scenes have failed.".into());
+        return Err("Some system tests have failed.".into());
     }
     Ok(())
 }
@@ -274,7 +276,7 @@ fn suite_batch(program: &str, suite: &Suite, tests: &[&str], rows: &[&str]) -> O
     let mut batch = test_command(program, tests, suite.in_namespace);
     batch.arg("--nocapture");
     batch.arg(format!("--test-threads={}", suite.threads));
-    batch.env("SCENES", rows.join(" "));
+    batch.env("SCENARIOS", rows.join(" "));
 
     for (name, default) in suite.defaults {
         if variable(name).is_empty() {
