@@ -17,7 +17,7 @@ use anyhow::{Context as _, Result, bail};
 use kafka_protocol::messages as km;
 use kafka_protocol::messages::BrokerHeartbeatRequest;
 use kraftd_core::controller::{
-    Context, Request, Settings, SoftState, View, decide, periodic, works,
+    Context, Request, Settings, SoftState, View, decide, periodic, sliced_requests,
 };
 use kraftd_core::image::Image;
 use kraftd_core::records::{

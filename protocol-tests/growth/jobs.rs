@@ -286,14 +286,14 @@ fn scrape(scenario: &mut Scenario<'_>, version: i16, request: Request) -> Verdic
 }
 
 /// One broker has passed the trials of all doubts.
-fn all_passed(image: &Image) -> (AccessDoubts, BTreeMap<i32, Trial>) {
+fn all_passed(image: &Image) -> (AccessDoubts, BTreeMap<NodeId, Trial>) {
     let mut doubts = AccessDoubts::of(image, LOGIN);
     let trial = Trial {
         has_read: Some(true),
         passed: doubts.all_hashes().collect(),
         ..Trial::default()
     };
-    let trials = BTreeMap::from([(FIRST_BROKER, trial)]);
+    let trials = BTreeMap::from([(NodeId(FIRST_BROKER), trial)]);
     doubts.reset_to_trials(&trials);
     (doubts, trials)
 }

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use kraftd_core::controller::brokers::crash_signals;
 use kraftd_core::controller::protections::CrashSignal;
 use kraftd_core::controller::{
-    self, Context, Reply, Request, Settings, SoftState, View, periodic, works,
+    self, Context, Reply, Request, Settings, SoftState, View, periodic, sliced_requests,
 };
 use kraftd_core::image::Image;
 use kraftd_core::records::{Record, VersionedRecord};

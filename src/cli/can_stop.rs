@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::image::Broker;
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::list;
 use kraftd_diagnosis::checks::quorum::lacks_leader;
 use kraftd_diagnosis::checks::source::finding_for_read_failure;
@@ -177,8 +178,9 @@ fn watch_brokers(
 
 /// Looks at the cluster once, and answers the question.
 fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, Failure> {
+    let ids = Vec::from_iter(args.node.iter().copied().map(NodeId));
     let question = Question {
-        nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&args.node), Nodes::Rack),
+        nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&ids), Nodes::Rack),
         is_permanent: args.remove,
         allows_unavoidable: args.allow_unavoidable,
         min_isr: None,
@@ -217,7 +219,7 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
 
     seen.cluster.quorum.unproven_nodes.extend(closed);
     for id in answering {
-        let facts = seen.cluster.brokers.entry(id.0).or_default();
+        let facts = seen.cluster.brokers.entry(id).or_default();
         facts
             .controllers_property_if_cut_off
             .get_or_insert_default();
@@ -230,7 +232,7 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
 fn unasked_servers<'a>(seen: &'a Observation, answer: &Answer) -> impl Iterator<Item = &'a Broker> {
     let image = seen.image();
     let is_unasked = |broker: &&Broker| {
-        let facts = seen.cluster.brokers.get(&broker.id.0);
+        let facts = seen.cluster.brokers.get(&broker.id);
         facts.is_none_or(|facts| facts.service == Fact::default())
     };
     let keeps_its_address = |broker: &&Broker| {
@@ -305,8 +307,8 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
         String::from_iter(waves.iter().map(|wave| list(wave).replace(' ', "") + "\n"))
     };
 
-    let is_listed = |id: &i32| waves.iter().any(|wave| wave.contains(id));
-    let brokers = seen.image().brokers().keys().map(|id| id.0);
+    let is_listed = |id: &NodeId| waves.iter().any(|wave| wave.contains(id));
+    let brokers = seen.image().brokers().keys().copied();
     let omitted = Vec::from_iter(brokers.filter(|id| !is_listed(id)));
     if !omitted.is_empty() {
         let ids = list(omitted);

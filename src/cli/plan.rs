@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{bytes, count, number};
 use kraftd_diagnosis::facts::needs::Need;
 use kraftd_diagnosis::plan::{DiskSpace, Goal, Plan, Reassignment, Request};
@@ -109,7 +110,9 @@ fn why_incomplete(args: &PlanArgs, seen: &Observation) -> Option<String> {
         // The user has selected the topics among those that the brokers show.
         _ if args.topic.is_some() => None,
         [] => view.why_topics_hidden(seen.image()),
-        drained => drained.iter().find_map(|id| view.why_topics_hidden_on(*id)),
+        drained => drained
+            .iter()
+            .find_map(|id| view.why_topics_hidden_on(NodeId(*id))),
     };
 
     let lack = view.why_outdated().or(hidden)?;
@@ -148,7 +151,7 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
 
     let (silent, _) = silent_and_unseen_brokers(image, quorum, &BTreeSet::new());
     let request = Request {
-        silent_brokers: &Vec::from_iter(silent),
+        silent_brokers: &Vec::from_iter(silent.iter().map(|id| id.0)),
         quorum,
         goal: match args.replication_factor {
             Some(factor) => Goal::ReplicationFactor(factor.into()),

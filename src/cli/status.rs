@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use kraftd_common::FailureKind;
+use kraftd_core::types::NodeId;
 use kraftd_diagnosis::{Check, Scope, Severity, Subject, diagnose};
 
 use super::addresses::SourceArgs;
@@ -80,7 +81,7 @@ impl StatusArgs {
     fn scope(&self) -> Scope<'_> {
         let topic = self.topic.as_deref().map(Scope::Topic);
         topic
-            .or_else(|| self.broker.map(Scope::Broker))
+            .or_else(|| self.broker.map(NodeId).map(Scope::Broker))
             .unwrap_or_default()
     }
 }

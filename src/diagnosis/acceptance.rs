@@ -8,7 +8,7 @@ use std::sync::Arc;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use kraftd_common::{Failure, FailureKind};
-use kraftd_core::types::{Timestamp, quote};
+use kraftd_core::types::{NodeId, Timestamp, quote};
 use regex::Regex;
 
 use super::checks::table::{Check, CheckTrait};
@@ -26,7 +26,7 @@ const SYNTAX_HINT: &str = "write CHECK, CHECK:topic=PATTERN or CHECK:broker=ID, 
 enum RuleTarget {
     All,
     Topics(Regex),
-    Broker(i32),
+    Broker(NodeId),
 }
 
 /// One rule, written as `CHECK[:topic=PATTERN|:broker=ID][:until=TIME]`.
@@ -82,9 +82,9 @@ fn parse_rule(text: &str) -> Result<AcceptanceRule, Failure> {
 
     let target = match target.map(|target| target.split_once('=')) {
         None => RuleTarget::All,
-        Some(Some(("broker", id))) if !check.has_trait(CheckTrait::OfTopics) => {
-            RuleTarget::Broker(id.parse().ok().filter(|id| *id >= 0).ok_or_else(invalid)?)
-        }
+        Some(Some(("broker", id))) if !check.has_trait(CheckTrait::OfTopics) => RuleTarget::Broker(
+            NodeId(id.parse().ok().filter(|id| *id >= 0).ok_or_else(invalid)?),
+        ),
         Some(Some(("topic", pattern))) if check.has_trait(CheckTrait::OfTopics) => {
             RuleTarget::Topics(parse_topic_pattern(pattern).ok_or_else(invalid)?)
         }
@@ -233,7 +233,7 @@ mod tests {
             ),
         ] {
             let finding = Finding {
-                brokers: vec![1, 2],
+                brokers: vec![NodeId(1), NodeId(2)],
                 ..Finding::with_severity(Check::DiskFilling, severity, "", "")
             };
             assert_eq!(

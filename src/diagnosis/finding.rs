@@ -67,9 +67,9 @@ pub struct Finding {
     pub advice: Advice,
     pub remedies: Vec<Remedy>,
     /// The ids of the brokers that the finding concerns.
-    pub brokers: Vec<i32>,
+    pub brokers: Vec<NodeId>,
     /// The id of the controller that the finding concerns.
-    pub controller: Option<i32>,
+    pub controller: Option<NodeId>,
     /// The topics that the finding concerns. These are only the first few, unless the user has
     /// asked for all.
     pub topics: Vec<Arc<str>>,
@@ -160,7 +160,7 @@ impl Finding {
     /// `statement`. Returns `None` if there are no `brokers`.
     pub(super) fn for_brokers(
         check: Check,
-        brokers: Vec<i32>,
+        brokers: Vec<NodeId>,
         statement: &str,
         step: impl Into<String>,
     ) -> Option<Self> {
@@ -169,13 +169,13 @@ impl Finding {
     }
 
     #[must_use]
-    pub(super) fn about_brokers(self, brokers: Vec<i32>) -> Self {
+    pub(super) fn about_brokers(self, brokers: Vec<NodeId>) -> Self {
         Self { brokers, ..self }
     }
 
     #[must_use]
     pub(super) fn about_controller(mut self, id: NodeId) -> Self {
-        self.controller = Some(id.0);
+        self.controller = Some(id);
         self
     }
 
@@ -235,7 +235,7 @@ impl Finding {
 
     /// The id of the single node that the finding is about: its only broker, or its controller if
     /// it names no broker. Brokers and controllers share one range of ids.
-    pub fn node(&self) -> Option<i32> {
+    pub fn node(&self) -> Option<NodeId> {
         match self.brokers[..] {
             [id] => Some(id),
             [] => self.controller,

@@ -11,9 +11,9 @@ use kraftd_core::controller::partitions::stop::{
     ForecastState, StopEffect, StopForecast, StopOutcome,
 };
 use kraftd_core::image::{FoundPartition, Image, TopicRef};
-use kraftd_core::types::NoteKind;
 use kraftd_core::types::format::count;
 use kraftd_core::types::silence::STOP_EVIDENCE_MS;
+use kraftd_core::types::{NodeId, NoteKind};
 
 use crate::facts::by_shape::ShapeCache;
 use crate::facts::cluster::ClusterFacts;
@@ -34,9 +34,9 @@ pub(super) const OUTCOMES: [(StopOutcome, &str); 5] = [
 #[derive(Clone, Copy)]
 pub(super) struct BrokerStates<'a> {
     /// The brokers that count as down, although they are not fenced.
-    pub(super) silent: &'a BTreeSet<i32>,
+    pub(super) silent: &'a BTreeSet<NodeId>,
     /// The brokers that run, although they are fenced.
-    pub(super) starting: &'a BTreeSet<i32>,
+    pub(super) starting: &'a BTreeSet<NodeId>,
 }
 
 /// What would happen to the partitions if some nodes stopped now.
@@ -52,7 +52,7 @@ pub(super) struct Forecast {
     /// in sync.
     pub(super) avoidable_outage_count: usize,
     /// The brokers that must return or catch up to prevent the avoidable outages.
-    pub(super) awaited_brokers: BTreeSet<i32>,
+    pub(super) awaited_brokers: BTreeSet<NodeId>,
     /// The partitions whose leader or ISR would change.
     pub(super) changed_partitions: PartitionList,
     /// For each partition that `changed_partitions` lists, the index of its new state in
@@ -80,17 +80,17 @@ impl Forecast {
         image: &Image,
         facts: &ClusterFacts,
         min_isr_defaults: &MinIsrDefaults,
-        nodes: &BTreeSet<i32>,
+        nodes: &BTreeSet<NodeId>,
         brokers: BrokerStates<'_>,
         list_limit: usize,
     ) -> Self {
-        let ids = Vec::from_iter(nodes.iter().copied());
+        let ids = Vec::from_iter(nodes.iter().map(|id| id.0));
         let rules = facts.quorum.election_rules(image);
         let unclean_elections = facts.unclean_elections(image);
         let sick_diagnoses = Vec::from_iter(facts.quorum.diagnoses().into_values());
         let is_stopping = |id| ids.contains(&id);
-        let is_silent = |id| brokers.silent.contains(&id);
-        let is_starting = |id| brokers.starting.contains(&id);
+        let is_silent = |id| brokers.silent.contains(&NodeId(id));
+        let is_starting = |id| brokers.starting.contains(&NodeId(id));
         let forecast_for_topic = |topic: TopicRef<'_>| StopForecast {
             rules,
             is_stopping: &is_stopping,
@@ -124,7 +124,7 @@ impl Forecast {
     }
 
     /// Forecasts the stop of the sick broker `id` for a check, without lists of partitions.
-    pub(super) fn of_broker(subject: &Subject<'_>, id: i32) -> Self {
+    pub(super) fn of_broker(subject: &Subject<'_>, id: NodeId) -> Self {
         let image = subject.image();
         let nodes = BTreeSet::from([id]);
         let (silent_brokers, _) = silent_and_unseen_brokers(image, subject.quorum(), &nodes);
@@ -175,7 +175,8 @@ impl Forecast {
             // The harm comes from replicas that are down or out of sync, so waiting can help.
             (_, Some(out_of_sync_replicas)) => {
                 self.avoidable_outage_count += 1;
-                self.awaited_brokers.extend(out_of_sync_replicas);
+                self.awaited_brokers
+                    .extend(out_of_sync_replicas.iter().copied().map(NodeId));
             }
             // The partition stays writable, provided that we know or rightly guess its
             // `min.insync.replicas`.
@@ -265,8 +266,8 @@ impl PartitionImpact {
 pub fn silent_and_unseen_brokers(
     image: &Image,
     quorum: &QuorumView,
-    nodes: &BTreeSet<i32>,
-) -> (BTreeSet<i32>, BTreeSet<i32>) {
+    nodes: &BTreeSet<NodeId>,
+) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
     let mut silent_brokers = BTreeSet::new();
     let mut unseen_brokers = BTreeSet::new();
 
@@ -277,8 +278,7 @@ pub fn silent_and_unseen_brokers(
 
     let sick_brokers = quorum.sick_broker_ids(image);
     let brokers = image.brokers().values();
-    let other_brokers =
-        brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id.0));
+    let other_brokers = brokers.filter(|broker| broker.is_active() && !nodes.contains(&broker.id));
     for id in other_brokers.map(|broker| broker.id) {
         // `has_stopped_fetching` is `None` if the quorum's leader reports no fetch by this broker.
         let has_stopped_fetching = if quorum.has_voter(id) {
@@ -290,12 +290,12 @@ pub fn silent_and_unseen_brokers(
         let waits_to_stop = quorum.has_note(id, NoteKind::Delayed);
         let is_unproven =
             quorum.unproven_nodes.contains(&id) || quorum.has_note(id, NoteKind::Absent);
-        let is_impaired = sick_brokers.contains(&id.0) || quorum.has_note(id, NoteKind::Held);
+        let is_impaired = sick_brokers.contains(&id) || quorum.has_note(id, NoteKind::Held);
 
         if has_stopped_fetching == Some(true) || waits_to_stop || is_impaired {
-            silent_brokers.insert(id.0);
+            silent_brokers.insert(id);
         } else if has_stopped_fetching.is_none() || is_unproven {
-            unseen_brokers.insert(id.0);
+            unseen_brokers.insert(id);
         }
     }
     (silent_brokers, unseen_brokers)

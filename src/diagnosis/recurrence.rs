@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::{age_ms, clock};
+use kraftd_core::types::{NodeId, Timestamp};
 
 use super::checks::table::Check;
 use super::context::OperationContext;
@@ -25,7 +25,7 @@ const RECURRENCE_ADVICE: &str = "The problem recurred within 2 minutes, so it is
 #[derive(Default)]
 pub struct Recurrences {
     /// The key is the id of the affected node and the name of the check.
-    occurrences: BTreeMap<(i32, &'static str), Occurrence>,
+    occurrences: BTreeMap<(NodeId, &'static str), Occurrence>,
 }
 
 /// The recent history of one problem at one node.
@@ -142,7 +142,7 @@ fn is_occurrence(context: &OperationContext, finding: &Finding) -> bool {
 /// Whether a problem that is not recorded as an occurrence this time may nevertheless continue.
 /// Without this test, one outage of a voter would count as recurring if an election or a slow start
 /// briefly hides it.
-fn may_still_be_present(verdict: &Verdict, (node, check): (i32, &str)) -> bool {
+fn may_still_be_present(verdict: &Verdict, (node, check): (NodeId, &str)) -> bool {
     let is_same = |finding: &Finding| finding.node() == Some(node) && finding.check.name() == check;
     let mut present_problems = verdict
         .problems()

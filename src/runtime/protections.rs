@@ -97,13 +97,13 @@ fn full_sample(
 
 /// Stores `trial` as the broker's result, and merges the earlier result into it: the credentials
 /// and ACLs that have passed, and `denied_to_checks` unless this trial has tested that again.
-fn store_result(results: &mut BTreeMap<i32, Trial>, broker: &Broker, mut trial: Trial) {
-    if let Some(mut earlier) = results.remove(&broker.id.0) {
+fn store_result(results: &mut BTreeMap<NodeId, Trial>, broker: &Broker, mut trial: Trial) {
+    if let Some(mut earlier) = results.remove(&broker.id) {
         earlier.passed.extend(trial.passed);
         trial.passed = earlier.passed;
         trial.denied_to_checks = trial.denied_to_checks.or(earlier.denied_to_checks);
     }
-    results.insert(broker.id.0, trial);
+    results.insert(broker.id, trial);
 }
 
 /// The protections that a controller with this config would have, tested from this machine.
@@ -141,7 +141,7 @@ pub async fn try_file(
         left_before = left;
         for group in active.chunks(PARALLEL_TRIALS_MAX) {
             let running = JoinSet::from_iter(group.iter().map(|broker| {
-                let earlier = trials.get(&broker.id.0);
+                let earlier = trials.get(&broker.id);
                 let sample = full_sample(&tester, image, offset, broker, earlier);
                 trial(&tester, broker, sample, earlier)
             }));
@@ -191,8 +191,8 @@ struct Attempt {
 
 #[derive(Default)]
 struct Trials {
-    attempts: BTreeMap<i32, Attempt>,
-    results: BTreeMap<i32, Trial>,
+    attempts: BTreeMap<NodeId, Attempt>,
+    results: BTreeMap<NodeId, Trial>,
     doubts: AccessDoubts,
     running: JoinSet<(Arc<Broker>, Trial)>,
     /// The last trials had no room for all permissions that need a test.
@@ -202,7 +202,7 @@ struct Trials {
 impl Trials {
     fn forget_stopped(&mut self, image: &Image) {
         self.attempts.retain(|id, attempt| {
-            let broker = image.broker(NodeId(*id));
+            let broker = image.broker(*id);
             broker.is_some_and(|broker| broker.is_active() && broker.epoch == attempt.epoch)
         });
 
@@ -222,9 +222,9 @@ impl Trials {
             }
 
             let is_full = self.is_due(image, broker);
-            let earlier = self.results.get(&broker.id.0);
+            let earlier = self.results.get(&broker.id);
             let mut is_short = false;
-            if let Some(last) = self.attempts.get_mut(&broker.id.0) {
+            if let Some(last) = self.attempts.get_mut(&broker.id) {
                 is_short = !is_full && last.short_trial_at.is_some_and(|at| at <= Instant::now());
                 last.is_short = is_short;
             }
@@ -271,7 +271,7 @@ impl Trials {
     /// Whether a full trial of this broker is due.
     fn is_due(&self, image: &Image, broker: &Broker) -> bool {
         broker.is_active()
-            && self.attempts.get(&broker.id.0).is_none_or(|last| {
+            && self.attempts.get(&broker.id).is_none_or(|last| {
                 let age = last.at.elapsed();
                 let led = || image.partitions_with_leader_from(broker.id, ScanPosition::default());
                 age >= last.pause
@@ -284,7 +284,7 @@ impl Trials {
     fn record_result(&mut self, broker: &Broker, mut trial: Trial) {
         let is_inconclusive =
             trial.may_be_passing() || trial.has_read == Some(false) && trial.obstacle.is_none();
-        let last = self.attempts.get(&broker.id.0);
+        let last = self.attempts.get(&broker.id);
         let before = last.map_or(0, |last| last.refusals);
         let is_refused = trial.obstacle.is_some() || trial.denies_cluster();
 
@@ -309,7 +309,7 @@ impl Trials {
             (attempt.at, attempt.pause) = (last.at, last.pause);
         }
 
-        let last = self.attempts.insert(broker.id.0, attempt);
+        let last = self.attempts.insert(broker.id, attempt);
         if !trial.may_be_passing() || last.is_some_and(|last| last.is_inconclusive) {
             self.doubts.record_trial(&mut trial);
             store_result(&mut self.results, broker, trial);
@@ -323,7 +323,7 @@ impl Trials {
         for example in self.doubts.untested_access(&self.results) {
             match example.and_then(|name| image.topic_by_name(name)) {
                 Some(topic) => wanted.extend(topic.partitions().map(|(_, state)| state.leader())),
-                None => wanted.extend(self.results.keys()),
+                None => wanted.extend(self.results.keys().map(|id| id.0)),
             }
         }
 
@@ -331,7 +331,7 @@ impl Trials {
             // A failed trial must wait for its whole backoff, because `record_result` trusts a
             // failure that repeats.
             if let Some(last) = self.results.get(id)
-                && wanted.contains(id)
+                && wanted.contains(&id.0)
                 && last.obstacle.is_none()
                 && !attempt.has_failed
             {
@@ -478,7 +478,7 @@ mod tests {
             directories: Vec::new(),
             cordoned_directories: None,
         };
-        if let Some(last) = trials.attempts.get_mut(&ID) {
+        if let Some(last) = trials.attempts.get_mut(&NodeId(ID)) {
             last.is_short = is_short;
         }
         trials.record_result(&broker, trial);
@@ -500,7 +500,12 @@ mod tests {
         let mut trials = Trials::default();
         record_result(&mut trials, false, denied());
         trials.shorten_pauses();
-        let schedule = |trials: &Trials| (trials.attempts[&ID].at, trials.attempts[&ID].pause);
+        let schedule = |trials: &Trials| {
+            (
+                trials.attempts[&NodeId(ID)].at,
+                trials.attempts[&NodeId(ID)].pause,
+            )
+        };
         let before = schedule(&trials);
         record_result(&mut trials, true, denied());
         assert_eq!(schedule(&trials), before);
@@ -512,8 +517,8 @@ mod tests {
         record_result(&mut trials, false, with_port(false));
         record_result(&mut trials, true, with_port(true));
         record_result(&mut trials, false, with_port(false));
-        assert_eq!(trials.results[&ID].has_open_port, Some(true));
+        assert_eq!(trials.results[&NodeId(ID)].has_open_port, Some(true));
         record_result(&mut trials, false, with_port(false));
-        assert_eq!(trials.results[&ID].has_open_port, Some(false));
+        assert_eq!(trials.results[&NodeId(ID)].has_open_port, Some(false));
     }
 }

@@ -24,7 +24,7 @@ pub(crate) fn requests(action: &Action, image: &Image) -> Vec<(i16, Request)> {
             let moved = || reassign(&it.topic, it.index, ids);
             return vec![moved(), elect_unclean(it), moved()];
         }
-        Action::Drain(id) => return drain(image, *id),
+        Action::Drain(id) => return drain(image, id.0),
         Action::CancelReassignments(moves) => {
             let cancel = |it: &PartitionName| (1, admin::reassign(&it.topic, it.index, None));
             return moves.iter().map(|it| cancel(&it.0)).collect();
@@ -51,7 +51,7 @@ pub(crate) fn requests(action: &Action, image: &Image) -> Vec<(i16, Request)> {
         Action::AddAcl(acl) => add_acl(acl),
         Action::RemoveAcl(acl) => remove_acl(acl),
         Action::UnregisterBroker(id) => {
-            let request = km::UnregisterBrokerRequest::default().with_broker_id(km::BrokerId(*id));
+            let request = km::UnregisterBrokerRequest::default().with_broker_id(km::BrokerId(id.0));
             (0, Request::UnregisterBroker(request))
         }
         Action::UpgradeFeature(name, level) => (2, admin::upgrade(name, *level)),

@@ -184,7 +184,7 @@ pub(crate) fn blame(finding: &Finding, broken: &BTreeSet<i32>) {
     });
     let mut named = finding.brokers.iter().copied().chain(suspects);
     invariant!(
-        finding.brokers.is_empty() || named.any(|id| broken.contains(&id)),
+        finding.brokers.is_empty() || named.any(|id| broken.contains(&id.0)),
         "blame: {broken:?} are broken, but {finding:?}"
     );
 }

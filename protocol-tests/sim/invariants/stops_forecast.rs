@@ -39,8 +39,9 @@ pub(crate) fn holds(image: &Image, settings: &Settings, brokers: usize) -> [u64;
 }
 
 fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
+    let node_ids = Vec::from_iter(ids.iter().copied().map(NodeId));
     let question = Question {
-        nodes: Nodes::Ids(ids),
+        nodes: Nodes::Ids(&node_ids),
         is_permanent: false,
         allows_unavoidable: false,
         min_isr: Some(1),

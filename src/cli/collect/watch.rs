@@ -8,7 +8,7 @@ use kraftd_common::Failure;
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::protections::{ProtectionPolicy, SickBrokerAction};
 use kraftd_core::image::Image;
-use kraftd_core::types::{BrokerEpoch, SickBroker};
+use kraftd_core::types::{BrokerEpoch, NodeId, SickBroker};
 use kraftd_diagnosis::facts::broker::{BrokerFacts, BrokerRun, Brokers, MEASURING_MS_MIN};
 use kraftd_diagnosis::facts::poller::job::{Pace, PollerOptions};
 use kraftd_diagnosis::facts::poller::{BrokerPoller, MeasuringWait};
@@ -188,7 +188,7 @@ async fn registered_listeners(image: &Image) -> Brokers {
             new_connection: result.into(),
             ..BrokerFacts::default()
         };
-        (id.0, broker)
+        (id, broker)
     });
     facts.collect()
 }
@@ -255,7 +255,7 @@ impl WatchClock {
         };
 
         let suspects = SuspectedBrokers {
-            brokers: rounds.stalled(),
+            brokers: rounds.stalled().into_iter().map(NodeId).collect(),
             has_sampling_ended: true,
         };
         let sampling = Fact::new(suspects, rounds.take_obstacle());

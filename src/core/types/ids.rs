@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::time::Timestamp;
@@ -10,6 +11,8 @@ macro_rules! id {
     ($(#[$doc:meta])* $name:ident($inner:ty)) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Serialize, Deserialize)]
+        #[serde(transparent)]
         pub struct $name(pub $inner);
 
         impl fmt::Display for $name {
@@ -22,6 +25,8 @@ macro_rules! id {
 
 id! {
     /// A broker's or controller's `node.id`. Valid ids are at least 0; -1 on the wire means none.
+    ///
+    /// A partition's leader and its lists of replicas are plain `i32`, as in Kafka's records.
     NodeId(i32)
 }
 id! {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::keys::MIN_ISR;
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{examples, form};
 use kraftd_core::types::quote;
 
@@ -18,8 +19,8 @@ use crate::wording::noun_with_names;
 /// Node ids, grouped by role.
 #[derive(Default)]
 pub struct NodeIdsByRole {
-    pub brokers: Vec<i32>,
-    pub controllers: Vec<i32>,
+    pub brokers: Vec<NodeId>,
+    pub controllers: Vec<NodeId>,
 }
 
 /// The nodes that are known to have an authorizer or, if `has_authorizer` is false, to have none.
@@ -136,7 +137,7 @@ fn config_difference_finding(
 
 /// The finding for the few brokers that have an authorizer in a cluster without ACLs. Copying their
 /// config to the other nodes would lock the clients out everywhere.
-fn unexpected_authorizer_finding(brokers: &[i32]) -> Finding {
+fn unexpected_authorizer_finding(brokers: &[NodeId]) -> Finding {
     let text = format!(
         "{} an authorizer, unlike most brokers. The cluster has no ACL, so such a broker may deny \
          all clients.",
@@ -154,7 +155,7 @@ fn unexpected_authorizer_finding(brokers: &[i32]) -> Finding {
 }
 
 /// Reports the nodes without an authorizer, in a cluster in which other nodes have one.
-fn missing_authorizer_finding(brokers: &[i32], controllers: &[i32]) -> Option<Finding> {
+fn missing_authorizer_finding(brokers: &[NodeId], controllers: &[NodeId]) -> Option<Finding> {
     let text = match (controllers.len(), brokers) {
         (0, []) => return None,
         (0, _) => format!(

@@ -29,7 +29,7 @@ const DEAD_BROKER_GUIDE: &str = "docs/guide/emergencies.md#a-broker-is-dead-for-
 
 /// Builds the finding for a broker that is down. `lists` has the affected partitions, by condition
 /// (offline, under-replicated and so on).
-pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> Finding {
+pub(super) fn finding(subject: &Subject<'_>, id: NodeId, lists: &ListsByCondition) -> Finding {
     let since = match subject.timeline.last_state_event(id) {
         Some((time, _)) => Some(Since::exactly(time)),
         None => subject.timeline.since_history_start(),
@@ -43,7 +43,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
             .suggesting([Action::UnregisterBroker(id)])
     } else {
         // The broker of a combined node has its own advice, after some minutes.
-        let is_voter = subject.quorum().has_voter(NodeId(id));
+        let is_voter = subject.quorum().has_voter(id);
 
         let mut finding = outage_finding(subject, id, text);
         if load.is_some_and(|load| load.leaving_count == load.replica_count()) {
@@ -73,7 +73,7 @@ pub(super) fn finding(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
 }
 
 /// Describes for the user what has happened to the broker, and when.
-fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> String {
+fn describe_state(subject: &Subject<'_>, id: NodeId, since: Option<Since>) -> String {
     if let Some((time, event)) = subject.timeline.last_state_event(id) {
         let time = clock(time, subject.now);
         return match event {
@@ -85,9 +85,7 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
             }
             // The metadata log has only the time of the fencing, which is a session timeout after
             // the broker's last heartbeat.
-            BrokerEvent::FellSilent
-                if !subject.quorum().has_note(NodeId(id), NoteKind::Crashed) =>
-            {
+            BrokerEvent::FellSilent if !subject.quorum().has_note(id, NoteKind::Crashed) => {
                 format!("Broker {id} stopped responding, and was fenced at {time}.")
             }
             _ => format!(
@@ -97,7 +95,7 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
         };
     }
 
-    let state = match BrokerPhase::of(subject.image().broker(NodeId(id))) {
+    let state = match BrokerPhase::of(subject.image().broker(id)) {
         BrokerPhase::Unregistered => "is not registered",
         BrokerPhase::ShuttingDown | BrokerPhase::Active => "is shutting down",
         BrokerPhase::ShutDown => "is shut down",
@@ -110,7 +108,7 @@ fn describe_state(subject: &Subject<'_>, id: i32, since: Option<Since>) -> Strin
 }
 
 /// Builds the finding for a broker that is down, with the advice to bring it back.
-fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
+fn outage_finding(subject: &Subject<'_>, id: NodeId, text: String) -> Finding {
     let mut actions = Vec::new();
     let restart_loop = subject.restart_loop(id);
     if restart_loop.is_some() {
@@ -121,7 +119,7 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
     }
     actions.push(Action::StartBroker(id));
 
-    let check = match subject.image().broker(NodeId(id)) {
+    let check = match subject.image().broker(id) {
         Some(_) => Check::BrokerDown,
         None => Check::BrokerUnregistered,
     };
@@ -142,8 +140,8 @@ fn outage_finding(subject: &Subject<'_>, id: i32, text: String) -> Finding {
 
 /// Returns the advice that fits what is known of the broker's process. The advice is to start the
 /// broker only if there is evidence that the process is not running.
-fn advice_for_process_state(subject: &Subject<'_>, id: i32) -> String {
-    let registration = subject.image().broker(NodeId(id));
+fn advice_for_process_state(subject: &Subject<'_>, id: NodeId) -> String {
+    let registration = subject.image().broker(id);
     let name = match registration.and_then(|broker| broker.endpoints.first()) {
         Some(endpoint) => format!("broker {id} ({})", endpoint.address()),
         None => format!("broker {id}"),
@@ -173,7 +171,7 @@ fn advice_for_process_state(subject: &Subject<'_>, id: i32) -> String {
 
     // The controller records a `Crashed` note after it has found the broker's port closed.
     let has_exited = BrokerPhase::of(registration) == BrokerPhase::ShutDown
-        || subject.quorum().has_note(NodeId(id), NoteKind::Crashed);
+        || subject.quorum().has_note(id, NoteKind::Crashed);
     match subject.facts.port_symptom(id) {
         Some(PortSymptom::Silent) => format!(
             "The port of {name} accepts connections, but does not respond. Check its log, garbage \
@@ -189,8 +187,8 @@ fn advice_for_process_state(subject: &Subject<'_>, id: i32) -> String {
 }
 
 /// Explains to the user why starting the broker may not bring it back, if kraftd knows a reason.
-fn obstacle_to_start(subject: &Subject<'_>, id: i32) -> Option<String> {
-    let node = NodeId(id);
+fn obstacle_to_start(subject: &Subject<'_>, id: NodeId) -> Option<String> {
+    let node = id;
     if subject.quorum().refused_nodes.contains(&node) {
         return Some(
             "The controller has refused this broker's process; another finding says \
@@ -214,12 +212,12 @@ fn obstacle_to_start(subject: &Subject<'_>, id: i32) -> Option<String> {
 }
 
 /// Whether the node fetches as a voter, although its broker has been gone for minutes.
-fn runs_only_as_controller(subject: &Subject<'_>, id: i32) -> bool {
+fn runs_only_as_controller(subject: &Subject<'_>, id: NodeId) -> bool {
     let voter = subject
         .quorum()
         .voters
         .iter()
-        .find(|voter| voter.key.id.0 == id);
+        .find(|voter| voter.key.id == id);
     let fetch_age_ms = voter.and_then(|voter| voter.fetch_age_ms);
     let is_fetching = fetch_age_ms.is_some_and(|ms| ms <= STOP_EVIDENCE_MS);
 
@@ -247,7 +245,7 @@ fn broker_with_same_address(subject: &Subject<'_>, node: NodeId) -> Option<NodeI
 /// broker has no partition with a leader, because a reassignment can move only those.
 fn try_drain(
     subject: &Subject<'_>,
-    id: i32,
+    id: NodeId,
     lists: &ListsByCondition,
 ) -> Option<Result<(), Failure>> {
     let [_, lists_with_leader @ ..] = lists;
@@ -256,18 +254,23 @@ fn try_drain(
             .iter()
             .flat_map(|listed| subject.partitions(listed)),
     );
-    (!movable_partitions.is_empty()).then(|| check_drain(subject.image(), id, &movable_partitions))
+    (!movable_partitions.is_empty())
+        .then(|| check_drain(subject.image(), id.0, &movable_partitions))
 }
 
 /// The end of a sentence that says what stands in the way of a drain, and how to remove that.
-fn blocked_drain_text(id: i32, obstacle: &Failure) -> String {
+fn blocked_drain_text(id: NodeId, obstacle: &Failure) -> String {
     format!("`kraftd plan --drain {id}` cannot plan the reassignment yet: {obstacle}")
 }
 
 /// What to do if a broker without replicas is meant to replace this one. Only the operator knows
 /// that, so the advice has no command that executes the plan.
-fn replacement_advice(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) -> Option<String> {
-    let mut registered_ids = subject.image().brokers().keys().map(|other| other.0);
+fn replacement_advice(
+    subject: &Subject<'_>,
+    id: NodeId,
+    lists: &ListsByCondition,
+) -> Option<String> {
+    let mut registered_ids = subject.image().brokers().keys().copied();
     let empty_id = registered_ids.find(|other| {
         subject.is_assignable(*other) && !subject.counts.brokers.contains_key(other)
     })?;
@@ -287,7 +290,7 @@ fn replacement_advice(subject: &Subject<'_>, id: i32, lists: &ListsByCondition) 
 /// Adds to the advice what to do if the broker was retired and does not return.
 fn add_retirement_advice(
     subject: &Subject<'_>,
-    id: i32,
+    id: NodeId,
     lists: &ListsByCondition,
     finding: &mut Finding,
 ) {

@@ -1,6 +1,7 @@
 //! Relates the findings of the other rules to each other. A cause that kraftd has observed, such as
 //! an unreachable listener, is listed before the problems that it can explain.
 
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{clock, list};
 use kraftd_core::types::report::Stage;
 
@@ -85,7 +86,7 @@ fn only_guesses_cause(subject: &Subject<'_>, finding: &Finding) -> bool {
 /// failure.
 pub(super) fn describe_possible_causes(
     subject: &Subject<'_>,
-    id: i32,
+    id: NodeId,
     is_down: bool,
 ) -> Vec<String> {
     let mut sentences = Vec::new();

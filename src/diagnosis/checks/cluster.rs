@@ -6,7 +6,7 @@ use kraftd_core::controller::configs::own;
 use kraftd_core::image::ZkMigration;
 use kraftd_core::keys::SHUTDOWN_GUARD;
 use kraftd_core::types::format::{age_ms, clock, count, examples, form, number};
-use kraftd_core::types::{PartitionId, quote};
+use kraftd_core::types::{NodeId, PartitionId, quote};
 
 use super::conflicts::rarest_gap;
 use super::elections::{self, LOSS_REPORT_WINDOW_MS};
@@ -91,7 +91,7 @@ fn missing_rack_finding(subject: &Subject<'_>) -> Option<Finding> {
     let rackless_brokers = described_brokers
         .clone()
         .filter(|broker| broker.rack.is_none());
-    let brokers = Vec::from_iter(rackless_brokers.map(|broker| broker.id.0));
+    let brokers = Vec::from_iter(rackless_brokers.map(|broker| broker.id));
     if brokers.len() == described_brokers.count() {
         return None;
     }
@@ -124,13 +124,13 @@ fn missing_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
 /// Reports active brokers that advertise the same address. The cause is a copied
 /// `server.properties`, or `localhost` on several machines.
 fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let mut brokers_by_address = BTreeMap::<_, BTreeSet<i32>>::new();
+    let mut brokers_by_address = BTreeMap::<_, BTreeSet<NodeId>>::new();
     for broker in subject.active_brokers() {
         for endpoint in &broker.endpoints {
             brokers_by_address
                 .entry(endpoint.address())
                 .or_default()
-                .insert(broker.id.0);
+                .insert(broker.id);
         }
     }
     let (address, ids) = brokers_by_address
@@ -151,7 +151,7 @@ fn shared_address_finding(subject: &Subject<'_>) -> Option<Finding> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct CountOnBroker {
     count: usize,
-    id: i32,
+    id: NodeId,
 }
 
 /// Reports the brokers with the highest and the lowest count in the most uneven rack.
@@ -164,8 +164,8 @@ fn skew_finding(subject: &Subject<'_>, skew_check: &SkewCheck) -> Option<Finding
     // Racks of different sizes cannot have equal counts, so brokers are compared within a rack.
     let mut counts_by_rack: BTreeMap<Option<&str>, Vec<CountOnBroker>> = BTreeMap::new();
     let registered_brokers = subject.image().brokers().values();
-    for broker in registered_brokers.filter(|broker| subject.is_assignable(broker.id.0)) {
-        let id = broker.id.0;
+    for broker in registered_brokers.filter(|broker| subject.is_assignable(broker.id)) {
+        let id = broker.id;
         let load = subject.counts.brokers.get(&id);
         let count = load.map_or(0, skew_check.count_on_broker);
         let rack = counts_by_rack.entry(broker.rack.as_deref()).or_default();
@@ -210,9 +210,9 @@ fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
     let sick_brokers = subject.quorum().sick_broker_ids(subject.image());
 
     // A broker that still copies replicas should not lead yet.
-    let is_ready_to_lead = |id: i32, load: &BrokerLoad| {
+    let is_ready_to_lead = |id: NodeId, load: &BrokerLoad| {
         load.out_of_sync_count == 0
-            && !subject.demoted_brokers().contains(id)
+            && !subject.demoted_brokers().contains(id.0)
             && !sick_brokers.contains(&id)
     };
     let ready_brokers = Vec::from_iter(
@@ -234,7 +234,7 @@ fn leaders_not_preferred_finding(subject: &Subject<'_>) -> Option<Finding> {
 
     // A preferred leader election covers all partitions, including those whose preferred replica is
     // on a sick broker. Do not suggest the election in that case.
-    let has_displaced_leaders = |id: &&i32| {
+    let has_displaced_leaders = |id: &&NodeId| {
         let load = subject.counts.brokers.get(id);
         load.is_some_and(|load| load.displaced_leader_count > 0)
     };
@@ -280,7 +280,7 @@ fn shutdown_guard_off_finding(subject: &Subject<'_>) -> Option<Finding> {
 fn cordoned_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
     let registered_brokers = subject.image().brokers().values();
     let cordoned_brokers = registered_brokers.filter(|broker| !broker.has_uncordoned_dir());
-    let brokers = Vec::from_iter(cordoned_brokers.map(|broker| broker.id.0));
+    let brokers = Vec::from_iter(cordoned_brokers.map(|broker| broker.id));
 
     let statement = "only cordoned log directories, which get no new replicas.";
     let advice = "Unless you are about to retire these directories, remove cordoned.log.dirs.";
@@ -347,7 +347,7 @@ fn restart_loop_findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding>
         .values()
         .filter(|broker| !broker.fenced);
     unfenced_brokers.filter_map(|broker| {
-        let id = broker.id.0;
+        let id = broker.id;
         let (start_count, first_start) = subject.restart_loop(id)?;
 
         let text = format!(
@@ -368,7 +368,7 @@ fn restart_loop_findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding>
 
 /// A follower that has often fallen out of an ISR in the last hour.
 struct FlappingFollower {
-    id: i32,
+    id: NodeId,
     isr_exit_count: usize,
     since: Since,
 }
@@ -380,7 +380,7 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut leaders = BTreeSet::new();
     let mut followers = Vec::new();
     for id in image.brokers().keys() {
-        let history = subject.timeline.broker(id.0);
+        let history = subject.timeline.broker(*id);
         let exits = history.into_iter().flat_map(|history| &history.isr_exits);
         let recent_exits = Vec::from_iter(
             exits.filter(|(time, _)| age_ms(*time, subject.as_of) < FLAPPING_WINDOW_MS),
@@ -391,7 +391,7 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
 
         let (first_exit, _) = recent_exits[0];
         followers.push(FlappingFollower {
-            id: id.0,
+            id: *id,
             isr_exit_count: recent_exits.len(),
             since: Since::at_least(*first_exit),
         });
@@ -427,7 +427,7 @@ fn flapping_findings(subject: &Subject<'_>) -> Vec<Finding> {
         Finding {
             since: Some(since),
             ends_with_since: true,
-            brokers: vec![common_leader.unwrap_or(id)],
+            brokers: vec![NodeId(common_leader.unwrap_or(id.0))],
             ..Finding::new(Check::Flapping, text, advice)
         }
     });

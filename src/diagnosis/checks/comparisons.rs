@@ -25,7 +25,7 @@ pub(super) fn advice_for_loading_broker(
     finding: &Finding,
 ) -> Option<String> {
     let id = *finding.brokers.first()?;
-    let is_awaited = subject.quorum().has_note(NodeId(id), NoteKind::Awaited);
+    let is_awaited = subject.quorum().has_note(id, NoteKind::Awaited);
 
     (finding.check == Check::BrokerDown && is_awaited && subject.is_starting(id)).then(|| {
         format!(

@@ -34,7 +34,7 @@ fn with_inspection(finding: Finding) -> Finding {
 pub(super) fn numeric_config_by_broker<'a>(
     subject: &Subject<'a>,
     key: &'a str,
-) -> impl Iterator<Item = (i32, usize)> + use<'a> {
+) -> impl Iterator<Item = (NodeId, usize)> + use<'a> {
     let brokers = subject.facts.brokers.iter();
     brokers.filter_map(|(id, broker)| Some((*id, broker.settings.value()?.get(key)?.parse().ok()?)))
 }
@@ -69,12 +69,9 @@ fn find_endpoint<'a>(broker: &'a Broker, name: &str) -> Option<&'a Endpoint> {
 impl<'a> Subject<'a> {
     /// The endpoint of this broker's inter-broker listener. The broker replicates from the
     /// listeners of other brokers that have the same name.
-    pub(super) fn replication_endpoint(&self, id: i32) -> Option<&'a Endpoint> {
+    pub(super) fn replication_endpoint(&self, id: NodeId) -> Option<&'a Endpoint> {
         let settings = self.facts.brokers.get(&id)?.settings.value()?;
-        find_endpoint(
-            self.image().broker(NodeId(id))?,
-            replication_listener(settings)?,
-        )
+        find_endpoint(self.image().broker(id)?, replication_listener(settings)?)
     }
 }
 
@@ -95,11 +92,11 @@ pub(super) fn rarest_gap<T: Copy>(
     subject: &Subject<'_>,
     listeners: impl IntoIterator<Item = T>,
     has_listener: impl Fn(&Broker, T) -> bool,
-) -> Option<(T, Vec<i32>)> {
+) -> Option<(T, Vec<NodeId>)> {
     let gaps = listeners.into_iter().map(|listener| {
         let brokers = subject.active_brokers();
         let lacking_brokers = brokers.filter(|broker| !has_listener(broker, listener));
-        let ids = Vec::from_iter(lacking_brokers.map(|broker| broker.id.0));
+        let ids = Vec::from_iter(lacking_brokers.map(|broker| broker.id));
         (listener, ids)
     });
     gaps.filter(|(_, ids)| !ids.is_empty())
@@ -109,7 +106,7 @@ pub(super) fn rarest_gap<T: Copy>(
 /// Reports the smallest group of brokers that lack a listener over which other brokers replicate.
 fn inter_broker_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
     let brokers = subject.active_brokers();
-    let used_endpoints = brokers.filter_map(|broker| subject.replication_endpoint(broker.id.0));
+    let used_endpoints = brokers.filter_map(|broker| subject.replication_endpoint(broker.id));
     let used_endpoints = BTreeMap::from_iter(
         used_endpoints.map(|endpoint| ((&endpoint.name, endpoint.security_protocol), endpoint)),
     );
@@ -131,7 +128,7 @@ fn inter_broker_listener_finding(subject: &Subject<'_>) -> Option<Finding> {
 fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
     let diagnoses = subject.quorum().diagnoses();
-    let replicates_nothing = |id: &i32| {
+    let replicates_nothing = |id: &NodeId| {
         let progress = subject.facts.progress(image, *id, false);
         let is_stuck = progress.is_some_and(|progress| progress.is_stuck && progress.lag > 0);
         let stalls_for_unknown_reason = diagnoses.get(id).is_some_and(|diagnosis| {
@@ -140,7 +137,7 @@ fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
         is_stuck || stalls_for_unknown_reason
     };
 
-    let brokers = Vec::from_iter(subject.active_brokers().map(|broker| broker.id.0));
+    let brokers = Vec::from_iter(subject.active_brokers().map(|broker| broker.id));
 
     // One hung or unreachable broker is a better explanation than a shared cause.
     let has_hung_or_unreachable_broker = diagnoses

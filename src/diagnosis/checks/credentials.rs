@@ -25,7 +25,7 @@ pub(crate) fn broker_findings(credentials: &VoterCredentials<'_>) -> Vec<Finding
             group.modal_verb(),
             form(group.nodes.len(), "it", "them")
         );
-        let brokers = group.nodes.iter().map(|id| id.0).collect();
+        let brokers = group.nodes.iter().copied().collect();
         Finding::new(Check::CredentialsOutdated, text, group.fix("broker")).about_brokers(brokers)
     }))
 }
@@ -44,7 +44,7 @@ pub(crate) fn voter_findings(credentials: &VoterCredentials<'_>) -> Vec<Finding>
         );
         let mut finding = Finding::new(Check::CredentialsOutdated, text, group.fix("voter"));
         if let [only] = Vec::from_iter(&group.nodes)[..] {
-            finding.controller = Some(only.0);
+            finding.controller = Some(*only);
         }
         finding
     }))

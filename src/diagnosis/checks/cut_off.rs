@@ -21,10 +21,10 @@ use crate::remedies::Action;
 impl ClusterFacts {
     /// If broker `id` is fenced but responds, returns the line of its `server.properties` that
     /// lists the controllers, or an empty string if that line is unknown.
-    pub fn controller_list_if_cut_off(&self, image: &Image, id: i32) -> Option<&str> {
-        let is_fenced = BrokerPhase::of(image.broker(NodeId(id))) == BrokerPhase::Fenced;
+    pub fn controller_list_if_cut_off(&self, image: &Image, id: NodeId) -> Option<&str> {
+        let is_fenced = BrokerPhase::of(image.broker(id)) == BrokerPhase::Fenced;
         // The controller keeps a sick broker fenced on purpose.
-        if !is_fenced || self.quorum.has_note(NodeId(id), NoteKind::Sick) {
+        if !is_fenced || self.quorum.has_note(id, NoteKind::Sick) {
             return None;
         }
         self.brokers
@@ -52,31 +52,33 @@ impl ClusterFacts {
 
     /// How the fenced broker `id` may still serve clients, as the end of a sentence that begins
     /// with "its own Metadata response names it".
-    pub(crate) fn describe_service(&self, id: i32) -> Option<String> {
+    pub(crate) fn describe_service(&self, id: NodeId) -> Option<String> {
         let service = self.brokers.get(&id)?.service.value()?;
-        if let Some(partition) = service.get(&id) {
+        if let Some(partition) = service.get(&id.0) {
             return Some(format!("as the leader of {partition}"));
         }
 
         // A follower matters only while its leader serves: that leader cannot shrink the ISR.
-        let may_serve = |leader: i32| {
+        let may_serve = |leader: NodeId| {
             let own_service = self.brokers.get(&leader).map(|broker| &broker.service);
             match own_service {
-                Some(Fact::Known(service)) => service.contains_key(&leader),
+                Some(Fact::Known(service)) => service.contains_key(&leader.0),
                 _ => !self.is_dead_or_hung(leader),
             }
         };
-        let (leader, partition) = service.iter().find(|(leader, _)| may_serve(**leader))?;
+        let (leader, partition) = service
+            .iter()
+            .find(|(leader, _)| may_serve(NodeId(**leader)))?;
         Some(format!(
             "in the ISR of {partition}, whose leader {leader} cannot shrink that ISR"
         ))
     }
 
     /// Whether the port of the fenced broker `id` has shown that it serves nobody.
-    pub(crate) fn is_dead_or_hung(&self, id: i32) -> bool {
+    pub(crate) fn is_dead_or_hung(&self, id: NodeId) -> bool {
         let symptom = self.port_symptom(id);
         matches!(symptom, Some(PortSymptom::Refuses | PortSymptom::Silent))
-            || self.quorum.has_note(NodeId(id), NoteKind::Crashed)
+            || self.quorum.has_note(id, NoteKind::Crashed)
     }
 }
 
@@ -101,9 +103,9 @@ const fn advice_for_rejection(stage: Stage) -> &'static str {
 /// Returns the advice for the most likely reason why the broker cannot reach the controller.
 /// `property` is the line of the broker's `server.properties` that lists the controllers, or is
 /// empty.
-fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> String {
+fn advice_for_cut_off_broker(subject: &Subject<'_>, id: NodeId, property: &str) -> String {
     let quorum = subject.quorum();
-    let node = NodeId(id);
+    let node = id;
     if quorum.refused_nodes.contains(&node) {
         return "The controller has refused this broker's process; another finding says why."
             .to_owned();
@@ -167,13 +169,13 @@ fn advice_for_cut_off_broker(subject: &Subject<'_>, id: i32, property: &str) -> 
         .to_owned()
 }
 
-fn is_fetching(subject: &Subject<'_>, id: i32) -> bool {
-    let last_fetch = subject.quorum().last_fetch(NodeId(id));
+fn is_fetching(subject: &Subject<'_>, id: NodeId) -> bool {
+    let last_fetch = subject.quorum().last_fetch(id);
     last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS)
 }
 
 /// Returns the quorum's leader if the broker's `controller.quorum.voters` lacks that node.
-fn unlisted_leader(subject: &Subject<'_>, id: i32) -> Option<NodeId> {
+fn unlisted_leader(subject: &Subject<'_>, id: NodeId) -> Option<NodeId> {
     let leader = subject.quorum().leader?;
     let settings = subject.facts.brokers.get(&id)?.settings.value()?;
     let unlisted_voters = missing_voters(subject.quorum(), settings);
@@ -190,15 +192,15 @@ fn leader_with_address(subject: &Subject<'_>) -> Option<(NodeId, HostPort)> {
 /// the advice for that case, or `None` if there is no such sign.
 pub(super) fn name_rejection(
     subject: &Subject<'_>,
-    id: i32,
+    id: NodeId,
     finding: &mut Finding,
 ) -> Option<&'static str> {
     // A broker that fetches is accepted, and so is one whose registration is refused.
-    if is_fetching(subject, id) || subject.quorum().refused_nodes.contains(&NodeId(id)) {
+    if is_fetching(subject, id) || subject.quorum().refused_nodes.contains(&id) {
         return None;
     }
 
-    let broker = subject.image().broker(NodeId(id))?;
+    let broker = subject.image().broker(id)?;
     let refusal = subject.facts.possible_rejection_of(broker)?;
     finding.text += &format!(
         " Controller {} keeps rejecting a client at {}, which may be broker {id}: {}.",
@@ -211,7 +213,7 @@ pub(super) fn name_rejection(
 }
 
 /// Reports broker `id` if it is running, but fenced because it cannot reach the active controller.
-pub(super) fn finding(subject: &Subject<'_>, id: i32) -> Option<Finding> {
+pub(super) fn finding(subject: &Subject<'_>, id: NodeId) -> Option<Finding> {
     let property = subject
         .facts
         .controller_list_if_cut_off(subject.image(), id)?;

@@ -36,7 +36,7 @@ const THREAD_COUNT_CONFIGS: [&str; 10] = [
 ];
 
 /// How one config of a topic differs at each broker, by broker id.
-type DifferenceByBroker<'a> = BTreeMap<i32, &'a ConfigDifference>;
+type DifferenceByBroker<'a> = BTreeMap<NodeId, &'a ConfigDifference>;
 
 /// Returns one finding for each broker whose broker configs differ, and one for each topic whose
 /// configs differ at some broker.
@@ -44,14 +44,14 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut differences_by_topic = BTreeMap::<_, Vec<_>>::new();
     for (&id, facts) in &subject.facts.brokers {
-        if !subject.image().is_active(id) {
+        if !subject.image().is_active(id.0) {
             continue;
         }
 
         // The metadata may have changed since the broker reported its configs.
         let reported_differences = facts.config_differences.value().into_iter().flatten();
         let current_differences =
-            reported_differences.filter(|difference| difference.still_applies(subject, id));
+            reported_differences.filter(|difference| difference.still_applies(subject, id.0));
         let (broker_differences, topic_differences): (Vec<_>, Vec<_>) =
             current_differences.partition(|difference| difference.topic.is_empty());
 
@@ -140,7 +140,11 @@ fn describe_differences(differences: &[&ConfigDifference]) -> String {
 }
 
 /// Builds the finding for one topic. `differences` has each difference with the id of its broker.
-fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDifference)]) -> Finding {
+fn topic_finding(
+    image: &Image,
+    topic: &str,
+    differences: &[(NodeId, &ConfigDifference)],
+) -> Finding {
     let mut brokers = Vec::from_iter(differences.iter().map(|(id, _)| *id));
     brokers.dedup();
     let examples_by_key = BTreeMap::from_iter(
@@ -219,11 +223,11 @@ fn topic_finding(image: &Image, topic: &str, differences: &[(i32, &ConfigDiffere
 }
 
 /// The brokers with a replica of the topic.
-fn brokers_with_replicas(image: &Image, topic: &str) -> BTreeSet<i32> {
+fn brokers_with_replicas(image: &Image, topic: &str) -> BTreeSet<NodeId> {
     let topic = image.topic_by_name(topic);
     let partitions = topic.iter().flat_map(|topic| topic.partitions());
     let replicas = partitions.flat_map(|(_, state)| state.replicas().to_vec());
-    replicas.collect()
+    replicas.map(NodeId).collect()
 }
 
 /// Chooses a safe temporary value for an inherited topic config, which must be set before it can be
@@ -232,7 +236,7 @@ fn brokers_with_replicas(image: &Image, topic: &str) -> BTreeSet<i32> {
 fn interim_value(
     key: &str,
     inherited: &DifferenceByBroker<'_>,
-    replicas: &BTreeSet<i32>,
+    replicas: &BTreeSet<NodeId>,
 ) -> Option<String> {
     // Only the controller acts on this config, so the temporary value must not enable unclean
     // elections, whatever the brokers' default is.
@@ -267,11 +271,11 @@ fn next_thread_count(difference: &ConfigDifference) -> Option<u32> {
 /// from which it was removed.
 fn resource_of_missed_deletion(
     image: &Image,
-    id: i32,
+    id: NodeId,
     difference: &ConfigDifference,
 ) -> Option<ConfigResource> {
     let resource = match difference.source? {
-        Place::Broker => ConfigResource::broker(NodeId(id)),
+        Place::Broker => ConfigResource::broker(id),
         Place::Cluster => ConfigResource::all_brokers(),
         Place::Topic | Place::File | Place::Default => return None,
     };
@@ -284,7 +288,7 @@ fn resource_of_missed_deletion(
 /// Builds the finding for the broker configs that differ at broker `id`.
 fn broker_finding(
     subject: &Subject<'_>,
-    id: i32,
+    id: NodeId,
     mut differences: Vec<&ConfigDifference>,
 ) -> Finding {
     let image = subject.image();
@@ -314,7 +318,7 @@ fn broker_finding(
 
 /// The advice and the remedies for a broker that has rejected its dynamic configs.
 fn advice_for_rejected_configs(
-    id: i32,
+    id: NodeId,
     differences: &[&ConfigDifference],
 ) -> (String, Vec<Remedy>) {
     let mut advice = "A broker that rejects one dynamic config applies none of them, so the \
@@ -360,7 +364,7 @@ fn advice_for_rejected_configs(
 
     // The broker validates all of its configs on each change, so one command must set all thread
     // counts together.
-    let action = Action::SetConfigs(ConfigResource::broker(NodeId(id)), next_thread_counts);
+    let action = Action::SetConfigs(ConfigResource::broker(id), next_thread_counts);
     (advice + ":", vec![action.into()])
 }
 
@@ -369,7 +373,7 @@ fn advice_for_rejected_configs(
 /// later deletion if that deletion removed the last dynamic config of the broker or of the cluster.
 fn advice_for_removed_configs(
     subject: &Subject<'_>,
-    id: i32,
+    id: NodeId,
     differences: &[&ConfigDifference],
 ) -> (String, Vec<Remedy>) {
     let image = subject.image();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use kraftd_core::image::TopicRef;
 use kraftd_core::types::format::{age_ms, clock, count, examples};
 use kraftd_core::types::proof::Proof;
-use kraftd_core::types::{PartitionId, Timestamp, Uuid};
+use kraftd_core::types::{NodeId, PartitionId, Timestamp, Uuid};
 
 use super::table::Check;
 use crate::applications;
@@ -151,7 +151,7 @@ fn directory_loss_evidence(
     let partition = latest.topic.partition(PartitionId(change.partition))?;
     let brokers = partition.replicas().iter();
     brokers
-        .filter_map(|broker| subject.timeline.directory_loss(*broker, change))
+        .filter_map(|broker| subject.timeline.directory_loss(NodeId(*broker), change))
         .min()
 }
 

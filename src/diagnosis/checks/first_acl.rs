@@ -14,7 +14,7 @@ use crate::protections::permissions::has_no_acl;
 /// Reports the brokers that the controller authorizes only because the cluster resource has no ACL.
 pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::NoSuperUser);
-    let brokers = Vec::from_iter(notes.clone().map(|note| note.broker.0));
+    let brokers = Vec::from_iter(notes.clone().map(|note| note.broker));
     if brokers.is_empty() || !has_no_acl(subject.image().acls(), Resource::Cluster) {
         return None;
     }

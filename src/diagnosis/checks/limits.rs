@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::BROKER;
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::count;
 use kraftd_core::types::quote;
 
@@ -113,7 +114,7 @@ struct HarmfulConfig {
     text_start: String,
     key: String,
     /// The brokers that have the config. Empty for a cluster-wide default.
-    brokers: Vec<i32>,
+    brokers: Vec<NodeId>,
     /// The resource of a dynamic config. `None` for a static one.
     dynamic_resource: Option<ConfigResource>,
 }
@@ -138,8 +139,8 @@ fn first_dynamic_config(image: &Image, is_wrong: fn(&str, &str) -> bool) -> Opti
     });
 
     wrong_configs.find_map(|(name, key, value)| {
-        let brokers = Vec::from_iter(name.parse::<i32>().ok());
-        let is_registered = |id: &i32| image.brokers().keys().any(|broker_id| broker_id.0 == *id);
+        let brokers = Vec::from_iter(name.parse().ok().map(NodeId));
+        let is_registered = |id: &NodeId| image.broker(*id).is_some();
         if !brokers.iter().all(is_registered) {
             return None;
         }
@@ -166,7 +167,7 @@ fn first_static_config(
     subject: &Subject<'_>,
     is_wrong: fn(&str, &str) -> bool,
 ) -> Option<HarmfulConfig> {
-    let mut brokers_by_property = BTreeMap::<_, BTreeSet<i32>>::new();
+    let mut brokers_by_property = BTreeMap::<_, BTreeSet<NodeId>>::new();
     for (id, settings) in subject.facts.broker_settings(subject.image()) {
         for config in &settings.values {
             if config.is_in_file && is_wrong(&config.key, &config.value) {

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_common::reason::{CallStep, Reason};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{EXAMPLES_MAX, form};
 
 use super::table::Check;
@@ -25,9 +26,9 @@ pub(crate) fn add_findings(
     acceptance: &Acceptance,
     findings: &mut Vec<Finding>,
 ) {
-    let mut failures_by_step = BTreeMap::<Option<CallStep>, Vec<(i32, &Reason)>>::new();
+    let mut failures_by_step = BTreeMap::<Option<CallStep>, Vec<(NodeId, &Reason)>>::new();
     let mut reaches_any_broker = false;
-    for id in subject.active_brokers().map(|broker| broker.id.0) {
+    for id in subject.active_brokers().map(|broker| broker.id) {
         let Some(broker) = subject.facts.brokers.get(&id) else {
             continue;
         };
@@ -67,11 +68,11 @@ pub(crate) fn add_findings(
 fn unreachable_finding(
     subject: &Subject<'_>,
     step: Option<CallStep>,
-    failures: Vec<(i32, &Reason)>,
+    failures: Vec<(NodeId, &Reason)>,
     reaches_any_broker: bool,
 ) -> Finding {
     let (brokers, reasons): (Vec<_>, Vec<_>) = failures.into_iter().unzip();
-    let leads_partitions = |id: &i32| subject.leader_count(*id) > 0;
+    let leads_partitions = |id: &NodeId| subject.leader_count(*id) > 0;
     let is_address_failure = matches!(
         step,
         Some(CallStep::Name | CallStep::Connect | CallStep::Identity)
@@ -97,7 +98,7 @@ fn unreachable_finding(
 
 /// Describes for the user why clients cannot use these brokers. `reason` is the failure of the
 /// first broker.
-fn describe_failure(brokers: &[i32], reason: &Reason) -> String {
+fn describe_failure(brokers: &[NodeId], reason: &Reason) -> String {
     match reason {
         Reason::Failed(call) => format!(
             "Clients on this machine cannot use {} at {} {}: {}.",

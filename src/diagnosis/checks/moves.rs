@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use kraftd_core::controller::configs::releases::has_kafka_3;
 use kraftd_core::image::{ConfigResource, FoundPartition, configs};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{EXAMPLES_MAX, count, form, number};
 
 use super::table::Check;
@@ -71,8 +72,8 @@ fn reassignment_finding(
     );
 
     let partitions = subject.partitions(partition_list);
-    let mut brokers = BTreeSet::<i32>::new();
-    brokers.extend(partitions.flat_map(|partition| partition.state.replicas()));
+    let replicas = partitions.flat_map(|partition| partition.state.replicas());
+    let brokers = BTreeSet::from_iter(replicas.copied().map(NodeId));
     Some(Finding {
         since,
         topics: partition_list.topics().cloned().collect(),
@@ -100,14 +101,14 @@ fn running_reassignments_finding(
         .into_iter()
         .take(EXAMPLES_MAX);
     let finding = reassignment_finding(subject, reassigning, check, &detail, &advice)?;
-    Some(finding.suggesting(brokers_to_inspect.map(Action::Inspect)))
+    Some(finding.suggesting(brokers_to_inspect.map(NodeId).map(Action::Inspect)))
 }
 
 /// The lowest replication throttle that applies to these reassignments, in bytes/s.
 fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option<u64> {
     // A throttle rate applies only on the broker that has it, and only to topics whose config lists
     // throttled replicas.
-    let mut throttled_brokers = BTreeSet::<i32>::new();
+    let mut throttled_brokers = BTreeSet::<NodeId>::new();
     for FoundPartition { topic, state, .. } in subject.partitions(reassigning) {
         let replica_lists =
             THROTTLED_REPLICAS_KEYS.map(|key| topic.config().and_then(|config| config.get(key)));
@@ -116,7 +117,7 @@ fn lowest_throttle(subject: &Subject<'_>, reassigning: &PartitionList) -> Option
             .flatten()
             .any(|replicas| !replicas.trim().is_empty())
         {
-            throttled_brokers.extend(state.replicas());
+            throttled_brokers.extend(state.replicas().iter().copied().map(NodeId));
         }
     }
 
@@ -141,7 +142,7 @@ fn progress_advice(
     let mut measurements = Vec::from_iter(
         targets
             .into_iter()
-            .filter_map(|id| subject.facts.progress(subject.image(), *id, true)),
+            .filter_map(|id| subject.facts.progress(subject.image(), NodeId(*id), true)),
     );
 
     // Stuck targets come first, then those without an estimate, then those with the most time left.
@@ -247,7 +248,7 @@ pub(super) fn leftover_throttle_finding(
             continue;
         }
 
-        let id = name.parse::<i32>().ok();
+        let id = name.parse().ok().map(NodeId);
         brokers.extend(id);
         has_disk_rate |= keys
             .iter()
@@ -255,7 +256,7 @@ pub(super) fn leftover_throttle_finding(
         has_cluster_default |= id.is_none();
 
         // kafka-configs.sh would wait for a broker that is not running.
-        if id.is_none_or(|id| subject.image().is_active(id)) {
+        if id.is_none_or(|id| subject.image().is_active(id.0)) {
             let resource = ConfigResource {
                 kind: configs::BROKER,
                 name: name.to_owned(),

@@ -183,7 +183,7 @@ pub fn finding_from_report(id: NodeId, reported: &OwnFinding) -> Finding {
 
     let text = format!("Controller {id} reports: {}", reported.text);
     Finding {
-        controller: Some(id.0),
+        controller: Some(id),
         ..Finding::with_severity(check, severity, text, &reported.advice)
     }
 }
@@ -200,7 +200,7 @@ pub fn finding_from_note(note: &BrokerNote) -> Option<Finding> {
                   waiting brokers shut down, set kraftd.shutdown.guard.ms=0 with kafka-configs.sh \
                   --entity-type brokers --entity-default.";
     Some(Finding {
-        brokers: vec![note.broker.0],
+        brokers: vec![note.broker],
         ..Finding::new(Check::ShutdownHeld, text, advice)
     })
 }

@@ -35,7 +35,7 @@ pub(super) const RESTORED_QUORUM_WARNING: &str = "If this quorum was restored or
 
 impl ClusterFacts {
     /// Whether the fenced broker `id` keeps getting metadata that does not come from this quorum.
-    pub(crate) fn is_served_by_other_quorum(&self, id: i32) -> bool {
+    pub(crate) fn is_served_by_other_quorum(&self, id: NodeId) -> bool {
         let progress = self
             .brokers
             .get(&id)
@@ -49,9 +49,9 @@ impl ClusterFacts {
             return false;
         }
 
-        match self.quorum.last_fetch(NodeId(id)) {
+        match self.quorum.last_fetch(id) {
             // A restored voter can have the id of a combined node that still runs elsewhere.
-            Some((log_end, _)) if self.quorum.has_voter(NodeId(id)) => {
+            Some((log_end, _)) if self.quorum.has_voter(id) => {
                 log_end.abs_diff(progress.offset) >= SHARED_LOG_DISTANCE_MAX
             }
             Some((_, age_ms)) => age_ms > FETCH_EXPLAINS_PROGRESS_MS,
@@ -61,7 +61,7 @@ impl ClusterFacts {
 
     /// Whether there is evidence that no other quorum serves the fenced broker `id`: it fetches
     /// from this quorum, or gets no metadata at all.
-    pub(super) fn rules_out_other_quorum(&self, id: i32) -> bool {
+    pub(super) fn rules_out_other_quorum(&self, id: NodeId) -> bool {
         let progress = self
             .brokers
             .get(&id)
@@ -71,15 +71,15 @@ impl ClusterFacts {
         }
 
         // The fetches of a voter count only once its offset can be compared with the broker's.
-        let last_fetch = self.quorum.last_fetch(NodeId(id));
+        let last_fetch = self.quorum.last_fetch(id);
         let is_fetching = last_fetch.is_some_and(|(_, age_ms)| age_ms <= STOP_EVIDENCE_MS);
-        is_fetching && (progress.is_some() || !self.quorum.has_voter(NodeId(id)))
+        is_fetching && (progress.is_some() || !self.quorum.has_voter(id))
     }
 
     /// Whether all these active brokers have fetched from this quorum's leader. A restored quorum
     /// takes the brokers of its backup for active until their sessions expire.
-    pub(super) fn have_all_fetched(&self, brokers: &[i32]) -> bool {
-        let has_fetched = |id: &i32| self.quorum.last_fetch(NodeId(*id)).is_some();
+    pub(super) fn have_all_fetched(&self, brokers: &[NodeId]) -> bool {
+        let has_fetched = |id: &NodeId| self.quorum.last_fetch(*id).is_some();
         brokers.iter().all(has_fetched)
     }
 }
@@ -102,7 +102,7 @@ pub(crate) fn replace_fixes(
 
     for explanation in explanations {
         for (id, state) in &mut explanation.replicas {
-            if facts.is_served_by_other_quorum(*id) {
+            if facts.is_served_by_other_quorum(NodeId(*id)) {
                 *state = format!("Another quorum of this cluster serves broker {id}.");
                 explanation.remedies.clear();
             }

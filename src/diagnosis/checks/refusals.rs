@@ -117,7 +117,7 @@ fn finding(
     };
     Finding {
         since: Some(Since::exactly(refusal.first)),
-        brokers: Vec::from_iter(node.filter(is_broker).map(|id| id.0)),
+        brokers: Vec::from_iter(node.filter(is_broker)),
         ..finding
     }
 }

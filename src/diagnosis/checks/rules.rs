@@ -11,7 +11,7 @@ use kraftd_core::keys::{
     CRASH_DETECTION, DEMOTED, PARTITIONS_MAX, PROTECTED_TOPICS, SICK_ACTION, TRUSTED_DISKS,
 };
 use kraftd_core::types::format::{examples, form, list, number};
-use kraftd_core::types::{BrokerNote, NoteKind, quote};
+use kraftd_core::types::{BrokerNote, NodeId, NoteKind, quote};
 
 use super::table::Check;
 use crate::facts::counts::BrokerLoad;
@@ -65,14 +65,14 @@ impl<'a> Subject<'a> {
     }
 
     /// The number of partitions that broker `id` leads.
-    pub(super) fn leader_count(&self, id: i32) -> usize {
+    pub(super) fn leader_count(&self, id: NodeId) -> usize {
         let load = self.counts.brokers.get(&id);
         load.map_or(0, |load| load.leader_count)
     }
 
     /// The static config of the active controller, if it is known.
     pub(super) fn active_controller_configs(&self) -> Option<&'a ControllerSettings> {
-        self.facts.controller_settings.get(&self.quorum().leader?.0)
+        self.facts.controller_settings.get(&self.quorum().leader?)
     }
 
     /// Whether the controller is configured to move leadership off sick brokers.
@@ -117,15 +117,15 @@ fn with_config_removal(subject: &Subject<'_>, key: &str, finding: Finding) -> Fi
 /// on a new disk.
 fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
     let image = subject.image();
-    let has_replica_kept_from_leading = |id: &i32| {
+    let has_replica_kept_from_leading = |id: &NodeId| {
         image.partitions_without_leader().any(|partition| {
             // A reassignment can leave a former replica among the eligible ones.
-            partition.state.replicas().contains(id)
-                && is_leader_candidate(partition.state, *id)
-                && !image.has_online_replica(partition.state, *id)
+            partition.state.replicas().contains(&id.0)
+                && is_leader_candidate(partition.state, id.0)
+                && !image.has_online_replica(partition.state, id.0)
         })
     };
-    let new_disk_brokers = subject.notes(NoteKind::NewDisk).map(|note| note.broker.0);
+    let new_disk_brokers = subject.notes(NoteKind::NewDisk).map(|note| note.broker);
     let brokers = Vec::from_iter(new_disk_brokers.filter(has_replica_kept_from_leading));
 
     let statement = "a new disk. The replicas on it are not elected, because an empty leader \
@@ -133,7 +133,7 @@ fn replaced_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
 
     let comparisons = subject
         .notes(NoteKind::ComparedOnHold)
-        .filter(|note| brokers.contains(&note.broker.0));
+        .filter(|note| brokers.contains(&note.broker));
     let examples = Vec::from_iter(comparisons.map(|note| format!("One example is {}.", note.note)));
 
     let step = "Bring the old disk back, or elect another replica with `kraftd elect`.";
@@ -162,11 +162,11 @@ fn missing_directory_ids_finding(subject: &Subject<'_>) -> Option<Finding> {
     }
 
     let unprotected_brokers = image.brokers().values().filter(|broker| {
-        let load = subject.counts.brokers.get(&broker.id.0);
+        let load = subject.counts.brokers.get(&broker.id);
         broker.directories.len() != 1
             && load.is_some_and(BrokerLoad::has_replicas_without_directory)
     });
-    let brokers = Vec::from_iter(unprotected_brokers.map(|broker| broker.id.0));
+    let brokers = Vec::from_iter(unprotected_brokers.map(|broker| broker.id));
 
     let statement = "replicas without a directory id, so a replica on an empty disk could become \
                      leader and erase the other replicas.";
@@ -197,7 +197,7 @@ fn trusted_disks_finding(subject: &Subject<'_>) -> Option<Finding> {
 }
 
 fn demoted_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
-    let brokers = Vec::from_iter(subject.demoted_brokers().ids());
+    let brokers = Vec::from_iter(subject.demoted_brokers().ids().map(NodeId));
     let leader_counts = brokers.iter().map(|id| subject.leader_count(*id));
     let statement = match leader_counts.sum::<usize>() {
         0 => "been demoted.".to_owned(),
@@ -361,7 +361,7 @@ fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
             return None;
         }
 
-        let brokers = Vec::from_iter(subject.notes(kind).map(|note| note.broker.0));
+        let brokers = Vec::from_iter(subject.notes(kind).map(|note| note.broker));
         let statement = format!(
             "{cause}, so an election after a crash can erase messages of the most complete replica."
         );
@@ -388,7 +388,7 @@ fn query_failure_findings(subject: &Subject<'_>) -> Vec<Finding> {
 /// listeners.
 fn crash_detection_finding(subject: &Subject<'_>) -> Option<Finding> {
     let notes = subject.notes(NoteKind::Unwatched);
-    let brokers = Vec::from_iter(notes.clone().map(|note| note.broker.0));
+    let brokers = Vec::from_iter(notes.clone().map(|note| note.broker));
     let addresses = examples(&Vec::from_iter(notes.map(|note| &note.note)), brokers.len());
     let statement = format!(
         "no listener that the controller can reach ({addresses}), so a crash is noticed only after \

@@ -37,7 +37,7 @@ pub(crate) fn finding(image: &Image, note: &BrokerNote) -> Finding {
          data. Stop the process that keeps logging DUPLICATE_BROKER_REGISTRATION."
     );
 
-    let mut finding = Finding::new(Check::SecondProcess, text, step).about_brokers(vec![id.0]);
+    let mut finding = Finding::new(Check::SecondProcess, text, step).about_brokers(vec![id]);
     finding.advice.add_warning(format!(
         "Do not format the directories of that process: if it has run as broker {id} before, they \
          may hold the only copy of some messages."
@@ -52,7 +52,7 @@ pub(crate) fn finding(image: &Image, note: &BrokerNote) -> Finding {
 /// is listed first, and the broker's findings stop advising a restart.
 pub(crate) fn add_findings(subject: &Subject<'_>, findings: &mut Vec<Finding>) {
     for note in subject.notes(NoteKind::SecondProcess) {
-        let id = note.broker.0;
+        let id = note.broker;
         let mut new_finding = finding(subject.image(), note);
         if refused_process_may_have_data(subject.quorum(), note) {
             let step = format!(

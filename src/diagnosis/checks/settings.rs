@@ -7,6 +7,7 @@ use kraftd_core::controller::configs::releases::{has_kafka_3, why_unreadable};
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::keys::{self, BROKER, MIN_ISR, Mode};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{examples, list};
 use kraftd_core::types::quote;
 
@@ -129,7 +130,7 @@ fn overrides(settings: &Settings, active_controller: Option<&ControllerSettings>
 /// different value applies. Brokers with the same override share a finding.
 fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
     let active_controller = subject.active_controller_configs();
-    let mut brokers_by_override = BTreeMap::<_, BTreeSet<i32>>::new();
+    let mut brokers_by_override = BTreeMap::<_, BTreeSet<NodeId>>::new();
     for (id, settings) in subject.facts.broker_settings(subject.image()) {
         for config_override in overrides(settings, active_controller) {
             if config_override.static_property.normalized_value()
@@ -158,7 +159,11 @@ fn overridden_config_findings(subject: &Subject<'_>) -> Vec<Finding> {
         .collect()
 }
 
-fn override_finding(config_override: &Override, brokers: Vec<i32>, all_in_sync: bool) -> Finding {
+fn override_finding(
+    config_override: &Override,
+    brokers: Vec<NodeId>,
+    all_in_sync: bool,
+) -> Finding {
     let (check, source) = match config_override.source {
         OverrideSource::Broker => (Check::SettingOverridden, "a dynamic config of the broker"),
         OverrideSource::Cluster => (Check::SettingOverridden, "a cluster-wide dynamic default"),

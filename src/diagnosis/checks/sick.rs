@@ -7,7 +7,7 @@ use kraftd_core::controller::partitions::stop::blocks_writes;
 use kraftd_core::image::{FoundPartition, Partition};
 use kraftd_core::keys::{SICK_ACTION, SICK_BROKERS};
 use kraftd_core::types::format::{count, form};
-use kraftd_core::types::{SickBroker, SickReason};
+use kraftd_core::types::{NodeId, SickBroker, SickReason};
 
 use super::table::Check;
 use crate::facts::condition::Condition;
@@ -51,7 +51,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
 /// diagnosis.
 fn undiagnosed_stall_finding(
     subject: &Subject<'_>,
-    diagnoses: &BTreeMap<i32, SickBroker>,
+    diagnoses: &BTreeMap<NodeId, SickBroker>,
 ) -> Option<Finding> {
     let ended_sampling = subject
         .facts
@@ -59,7 +59,7 @@ fn undiagnosed_stall_finding(
         .value()
         .filter(|sampling| sampling.has_sampling_ended)?;
     let ids = ended_sampling.brokers.iter().copied();
-    let brokers = Vec::from_iter(ids.filter(|id| subject.image().is_active(*id)));
+    let brokers = Vec::from_iter(ids.filter(|id| subject.image().is_active(id.0)));
     if !diagnoses.is_empty() || brokers.is_empty() || !subject.scope_involves_any(&brokers) {
         return None;
     }
@@ -81,11 +81,11 @@ fn undiagnosed_stall_finding(
 /// to start the broker.
 pub(super) fn explains_cause(
     subject: &Subject<'_>,
-    diagnoses: &BTreeMap<i32, SickBroker>,
+    diagnoses: &BTreeMap<NodeId, SickBroker>,
     cause: Cause,
     lists: &ListsByCondition,
 ) -> bool {
-    let illness_of = |id: i32| diagnoses.get(&id).map(|diagnosis| diagnosis.illness);
+    let illness_of = |id: NodeId| diagnoses.get(&id).map(|diagnosis| diagnosis.illness);
     let is_stalled_follower = |id| {
         !matches!(
             illness_of(id),
@@ -93,7 +93,7 @@ pub(super) fn explains_cause(
         )
     };
     let has_sick_leader =
-        |state: Partition<'_>| illness_of(state.leader()).is_some_and(SickReason::is_grave);
+        |state: Partition<'_>| illness_of(NodeId(state.leader())).is_some_and(SickReason::is_grave);
     let mut partitions = lists
         .iter()
         .flat_map(|listed| subject.partitions(listed))
@@ -110,7 +110,7 @@ pub(super) fn explains_cause(
             let listed_sick_ids =
                 Vec::from_iter(subject.quorum().brokers_listed_as_sick(subject.image()));
             let is_probation_partition = |state: Partition<'_>| {
-                listed_sick_ids.contains(&state.leader())
+                listed_sick_ids.contains(&NodeId(state.leader()))
                     && lists[Condition::UnderMinIsr as usize].count == 0
             };
             is_stalled_follower(id)
@@ -121,7 +121,7 @@ pub(super) fn explains_cause(
                 || state
                     .replicas()
                     .iter()
-                    .all(|id| *id == leader || is_stalled_follower(*id))
+                    .all(|id| *id == leader.0 || is_stalled_follower(NodeId(*id)))
         }),
         _ => false,
     }
@@ -153,7 +153,7 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &SickBroker) -> Finding {
 
     let (mut advice, remedies) = advice_and_remedies(subject, diagnosis, severity);
     if diagnosis.illness.is_grave() && is_active {
-        advice += &describe_failover_state(subject, diagnosis.broker.0);
+        advice += &describe_failover_state(subject, diagnosis.broker);
     }
 
     let text = describe_illness(diagnosis, is_active);
@@ -162,7 +162,7 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &SickBroker) -> Finding {
     Finding {
         // Unproven effects must not raise the severity.
         severity,
-        brokers: vec![diagnosis.broker.0],
+        brokers: vec![diagnosis.broker],
         remedies,
         ..finding
     }
@@ -213,15 +213,15 @@ fn describe_illness(diagnosis: &SickBroker, is_active: bool) -> String {
 /// Lists the partitions that take no writes or are under-replicated because of a sick broker. Most
 /// blocked partitions still have a full ISR, because a hung leader never shrinks an ISR.
 fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &SickBroker) -> Vec<Effect> {
-    let id = diagnosis.broker.0;
+    let id = diagnosis.broker;
     let is_relevant = |FoundPartition { state, .. }: &FoundPartition<'_>| {
-        state.has_replica(id)
-            && !matches!(subject.scope, Scope::Broker(only) if !state.replicas().contains(&only))
+        state.has_replica(id.0)
+            && !matches!(subject.scope, Scope::Broker(only) if !state.replicas().contains(&only.0))
     };
     let explains_shrunk_isr = |state: Partition<'_>| match diagnosis.illness {
         SickReason::Outdated => false,
-        illness if state.leader() == id => illness.is_grave(),
-        illness => illness != SickReason::Unreachable && !state.isr().contains(&id),
+        illness if state.leader() == id.0 => illness.is_grave(),
+        illness => illness != SickReason::Unreachable && !state.isr().contains(&id.0),
     };
     let topics = subject.image().topics_unordered();
     let topics =
@@ -291,7 +291,7 @@ fn advice_and_remedies(
     diagnosis: &SickBroker,
     severity: Severity,
 ) -> (String, Vec<Remedy>) {
-    let id = diagnosis.broker.0;
+    let id = diagnosis.broker;
     let with_inspection = |advice| (advice, vec![Action::Inspect(id).into()]);
 
     let repair_advice = match diagnosis.illness {
@@ -309,9 +309,7 @@ fn advice_and_remedies(
             ));
         }
         SickReason::Unknown => {
-            let named_brokers = [id]
-                .into_iter()
-                .chain(diagnosis.peers.iter().map(|peer| peer.0));
+            let named_brokers = [id].into_iter().chain(diagnosis.peers.iter().copied());
             return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
                  Run `kraftd status` again after a minute: an ISR change can reveal the cause."
@@ -373,7 +371,7 @@ fn advice_and_remedies(
 
 /// Returns text to append to the advice: whether the controller's automatic failover is off, has
 /// acted on this sick broker, or has not acted yet.
-fn describe_failover_state(subject: &Subject<'_>, id: i32) -> String {
+fn describe_failover_state(subject: &Subject<'_>, id: NodeId) -> String {
     let mut listed_sick_ids = subject.quorum().brokers_listed_as_sick(subject.image());
     if subject.quorum().is_led_by_java() || !subject.has_sick_broker_failover() {
         format!(
@@ -393,7 +391,7 @@ fn describe_failover_state(subject: &Subject<'_>, id: i32) -> String {
 
 /// Builds the finding for a broker that has no current diagnosis, but stays listed as sick until it
 /// passes its probation, in which it leads one partition as a test.
-fn probation_finding(subject: &Subject<'_>, id: i32) -> Finding {
+fn probation_finding(subject: &Subject<'_>, id: NodeId) -> Finding {
     let leadership_sentence = match subject.leader_count(id) {
         0 => String::new(),
         leader_count => format!(

@@ -158,7 +158,7 @@ fn can_plan_rack_spread(subject: &Subject<'_>) -> bool {
     let mut brokers = subject.image().brokers().values();
     let assignable_brokers = brokers
         .clone()
-        .filter(|broker| subject.is_assignable(broker.id.0));
+        .filter(|broker| subject.is_assignable(broker.id));
     let usable_racks = BTreeSet::from_iter(assignable_brokers.map(|broker| &broker.rack));
     subject.is_ready_for_balance() && brokers.all(|broker| usable_racks.contains(&broker.rack))
 }
@@ -327,7 +327,7 @@ pub(crate) fn assumed_min_isr_advice(facts: &ClusterFacts, image: &Image) -> Str
     // In a rolling restart, the broker that has just returned reports its value a moment later.
     let failed_query = facts.brokers.iter().find_map(|(id, broker)| {
         let reason = broker.settings.gap()?;
-        (image.is_active(*id) && *reason != Reason::NotAsked).then_some((id, reason))
+        (image.is_active(id.0) && *reason != Reason::NotAsked).then_some((id, reason))
     });
     match failed_query {
         Some((id, reason)) => {

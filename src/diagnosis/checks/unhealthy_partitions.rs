@@ -81,7 +81,7 @@ pub(crate) fn findings(subject: &Subject<'_>, survey: &PartitionSurvey) -> Vec<F
 fn causes_in_scope(subject: &Subject<'_>, survey: &PartitionSurvey) -> BTreeSet<Cause> {
     let mut causes: BTreeSet<Cause> = survey.partitions_by_cause.keys().copied().collect();
     for broker in subject.image().brokers().values() {
-        let id = broker.id.0;
+        let id = broker.id;
         if ![Scope::Cluster, Scope::Broker(id)].contains(&subject.scope) {
             continue;
         }
@@ -151,7 +151,7 @@ fn add_election_advice(
         replicas.any(|id| subject.image().may_lead(partition, *id))
     };
     // An election would erase what a cut-off leader still acknowledges.
-    let still_serves = |id: &i32| subject.facts.describe_service(*id).is_some();
+    let still_serves = |id: &NodeId| subject.facts.describe_service(*id).is_some();
     let can_elect = !finding.brokers.iter().any(still_serves)
         && other_partitions
             .iter()
@@ -188,7 +188,7 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
     let mut warning = None;
     let (check, broker, statement, advice) = match cause {
         Cause::BrokerDown(id) => return broker_down::finding(subject, id, lists),
-        Cause::DirectoryOffline(id) if subject.quorum().has_note(NodeId(id), NoteKind::NewDisk) => {
+        Cause::DirectoryOffline(id) if subject.quorum().has_note(id, NoteKind::NewDisk) => {
             warning = Some(REPLACED_DISK_WARNING);
             (
                 Check::DirectoryOffline,
@@ -211,7 +211,7 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
                 "If the broker has just restarted, wait. Otherwise check the log and the disk of \
                  broker {id}. The cause can also be a leader that it cannot reach (broker ids: \
                  {}).",
-                list(example_leaders_except(subject, lists, id))
+                list(example_leaders_except(subject, lists, Some(id)))
             ),
         ),
         Cause::NoFollowerInSync(id) => (
@@ -272,7 +272,7 @@ fn finding_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
     }
 }
 
-fn offline_directory_advice(subject: &Subject<'_>, id: i32) -> String {
+fn offline_directory_advice(subject: &Subject<'_>, id: NodeId) -> String {
     let has_described_log_dirs = subject
         .facts
         .brokers
@@ -303,10 +303,10 @@ fn add_follower_progress(
     let followers = match cause {
         Cause::Lagging(id) => vec![id],
         Cause::NoFollowerInSync(id) => {
-            example_brokers_except(subject, lists, id, |state| state.replicas().to_vec())
+            example_brokers_except(subject, lists, Some(id), |state| state.replicas().to_vec())
         }
         Cause::Reassignment => {
-            example_brokers_except(subject, lists, -1, |state| state.adding().to_vec())
+            example_brokers_except(subject, lists, None, |state| state.adding().to_vec())
         }
         Cause::BrokerDown(_) | Cause::DirectoryOffline(_) | Cause::NoCandidate => return,
     };
@@ -318,7 +318,7 @@ fn add_follower_progress(
     }));
 
     if !measurements.is_empty() && measurements.iter().all(|progress| progress.is_stuck) {
-        let leaders = list(example_leaders_except(subject, lists, -1));
+        let leaders = list(example_leaders_except(subject, lists, None));
         finding.advice.replace_step(format!(
             "Look for ReplicaFetcher errors in the follower's log. Check its disk, and its \
              connections to the leaders ({leaders}): their advertised.listeners, the certificates \
@@ -348,14 +348,14 @@ fn add_follower_progress(
 fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByCondition) -> Vec<Action> {
     let (id, peers) = match cause {
         Cause::DirectoryOffline(id) => return vec![Action::RepairDirectory(id)],
-        Cause::Lagging(id) => (id, example_leaders_except(subject, lists, id)),
+        Cause::Lagging(id) => (id, example_leaders_except(subject, lists, Some(id))),
         Cause::NoFollowerInSync(id) => (
             id,
-            example_brokers_except(subject, lists, id, |state| state.replicas().to_vec()),
+            example_brokers_except(subject, lists, Some(id), |state| state.replicas().to_vec()),
         ),
         Cause::Reassignment => {
             let adding_brokers =
-                example_brokers_except(subject, lists, -1, |state| state.adding().to_vec());
+                example_brokers_except(subject, lists, None, |state| state.adding().to_vec());
             return adding_brokers.into_iter().map(Action::WaitFor).collect();
         }
         Cause::BrokerDown(_) | Cause::NoCandidate => return Vec::new(),
@@ -369,22 +369,28 @@ fn actions_for_cause(subject: &Subject<'_>, cause: Cause, lists: &ListsByConditi
 }
 
 /// Returns the first few broker ids that `select` yields for the listed partitions, except
-/// `excluded_id`. Pass -1 to exclude only the "no leader" id of an offline partition.
+/// `excluded_id`.
 fn example_brokers_except(
     subject: &Subject<'_>,
     lists: &ListsByCondition,
-    excluded_id: i32,
+    excluded_id: Option<NodeId>,
     select_brokers: fn(Partition<'_>) -> Vec<i32>,
-) -> Vec<i32> {
+) -> Vec<NodeId> {
     let partitions = lists.iter().flat_map(|listed| subject.partitions(listed));
     let ids = BTreeSet::from_iter(partitions.flat_map(|partition| select_brokers(partition.state)));
     ids.into_iter()
-        .filter(|id| *id != excluded_id)
+        .map(NodeId)
+        // An offline partition has no leader.
+        .filter(|id| *id != NodeId::NONE && Some(*id) != excluded_id)
         .take(EXAMPLES_MAX)
         .collect()
 }
 
-fn example_leaders_except(subject: &Subject<'_>, lists: &ListsByCondition, id: i32) -> Vec<i32> {
+fn example_leaders_except(
+    subject: &Subject<'_>,
+    lists: &ListsByCondition,
+    id: Option<NodeId>,
+) -> Vec<NodeId> {
     example_brokers_except(subject, lists, id, |state| vec![state.leader()])
 }
 
@@ -428,13 +434,12 @@ fn warn_of_empty_disk(subject: &Subject<'_>, finding: &mut Finding, offline: &Pa
         let states = subject.partitions(offline).map(|partition| partition.state);
         states.filter(|state| state.replicas().len() > 1)
     };
-    if replicated_partitions().next().is_none()
-        || subject.quorum().has_note(NodeId(id), NoteKind::NewDisk)
+    if replicated_partitions().next().is_none() || subject.quorum().has_note(id, NoteKind::NewDisk)
     {
         return;
     }
 
-    if replicated_partitions().any(|state| would_lead_with_empty_replica(subject, state, id)) {
+    if replicated_partitions().any(|state| would_lead_with_empty_replica(subject, state, id.0)) {
         finding.remedies = vec![Action::StopBroker(id).into()];
         let step = format!("Stop broker {id} now: it is starting without a log directory.");
         finding.advice.insist_on_step(step);
@@ -535,8 +540,8 @@ fn silent_broker_findings(subject: &Subject<'_>) -> Vec<Finding> {
         Finding {
             since,
             ends_with_since: true,
-            brokers: vec![id.0],
-            remedies: vec![Action::Inspect(id.0).into()],
+            brokers: vec![*id],
+            remedies: vec![Action::Inspect(*id).into()],
             ..Finding::new(Check::BrokerSilent, text, advice)
         }
     });
@@ -564,7 +569,7 @@ fn unconfirmed_brokers_finding(subject: &Subject<'_>) -> Option<Finding> {
         .filter(|(id, broker)| {
             !broker.fenced && !has_fetched(id) && !has_other_finding(subject, **id)
         })
-        .map(|(id, _)| id.0);
+        .map(|(id, _)| *id);
 
     // Skip a broker that has become active under the current leader. Only the metadata log shows
     // that, so without the log, report all of these brokers.

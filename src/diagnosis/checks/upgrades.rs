@@ -244,7 +244,7 @@ fn blocked_upgrade_finding(
     let advice = "Upgrade these nodes, or unregister those that were retired.";
     let advice = with_unsupported_level_warning(advice, level);
     let older_brokers = older_nodes.filter(|node| node.is_broker());
-    let brokers = older_brokers.map(|node| node.id.0).collect();
+    let brokers = older_brokers.map(|node| node.id).collect();
     Finding::new(Check::UpgradeBlocked, text, advice).about_brokers(brokers)
 }
 

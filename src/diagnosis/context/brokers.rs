@@ -1,6 +1,7 @@
 //! Whether a broker is starting, running, stopping or down, and whether that is planned.
 
 use kraftd_core::image::{Broker, BrokerPhase};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::age_ms;
 
 use crate::facts::phase::NodePhase;
@@ -25,7 +26,7 @@ pub(super) struct BrokerContext {
 
 impl BrokerContext {
     pub(super) fn of(subject: &Subject<'_>, broker: &Broker) -> Self {
-        let id = broker.id.0;
+        let id = broker.id;
         let last_event = subject.timeline.last_state_event(id);
         let last_event_age_ms = last_event.map(|(time, _)| age_ms(time, subject.as_of));
         let has_changed_within = |limit_ms| last_event_age_ms.is_some_and(|ms| ms < limit_ms);
@@ -52,7 +53,7 @@ impl BrokerContext {
 
 /// Whether the broker's last start was its first one, or followed a controlled shutdown. False if
 /// the broker has been fenced since.
-fn has_started_cleanly(subject: &Subject<'_>, id: i32) -> bool {
+fn has_started_cleanly(subject: &Subject<'_>, id: NodeId) -> bool {
     use BrokerEvent::{BeganShutdown, LostDirectory, Registered, ShutDown, Unfenced, Unregistered};
 
     let history = subject.timeline.broker(id).into_iter();

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_common::reason::{FailedCall, PortSymptom, Reason};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::{count, form};
 
 use crate::checks::table::{Check, CheckTrait};
@@ -21,14 +22,14 @@ const RESTORE_QUORUM_ADVICE: &str = "Restore the quorum first: without an active
     broker can finish its start, no ISR changes, and no partition gets a new leader.";
 
 /// The unfenced brokers whose port does not respond, by broker id, each with the failed call.
-pub(crate) type LostBrokers = BTreeMap<i32, FailedCall>;
+pub(crate) type LostBrokers = BTreeMap<NodeId, FailedCall>;
 
 /// Finds the unfenced brokers whose port does not respond.
 pub(super) fn find_lost_brokers(subject: &Subject<'_>) -> LostBrokers {
     let registered_brokers = subject.image().brokers().values();
     let unfenced_brokers = registered_brokers.filter(|broker| !broker.fenced);
     let queried_brokers = Vec::from_iter(unfenced_brokers.filter_map(|broker| {
-        let id = broker.id.0;
+        let id = broker.id;
         Some((id, subject.facts.brokers.get(&id)?))
     }));
 
@@ -85,7 +86,7 @@ pub(crate) fn findings(subject: &Subject<'_>, lost_brokers: &LostBrokers) -> Vec
 fn lost_broker_finding(
     subject: &Subject<'_>,
     lost_brokers: &LostBrokers,
-    id: i32,
+    id: NodeId,
     call: &FailedCall,
 ) -> Finding {
     let (observation, next_step) = match call.symptom {
@@ -115,20 +116,20 @@ fn lost_broker_finding(
 fn effects_on_partitions(
     subject: &Subject<'_>,
     lost_brokers: &LostBrokers,
-    id: i32,
+    id: NodeId,
 ) -> Vec<Effect> {
     let mut leaderless_partitions = PartitionList::default();
     let mut blocked_partitions = PartitionList::default();
-    for partition in subject.image().partitions_possibly_on(&[id]) {
+    for partition in subject.image().partitions_possibly_on(&[id.0]) {
         if matches!(subject.scope, Scope::Topic(name) if name != partition.topic.name()) {
             continue;
         }
 
         let leader = partition.state.leader();
-        let has_working_leader = leader >= 0 && !lost_brokers.contains_key(&leader);
-        if leader == id {
+        let has_working_leader = leader >= 0 && !lost_brokers.contains_key(&NodeId(leader));
+        if leader == id.0 {
             leaderless_partitions.add(subject.list_length_max(), partition);
-        } else if has_working_leader && partition.state.isr().contains(&id) {
+        } else if has_working_leader && partition.state.isr().contains(&id.0) {
             blocked_partitions.add(subject.list_length_max(), partition);
         }
     }

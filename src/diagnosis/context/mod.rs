@@ -22,6 +22,8 @@ pub(crate) mod reassignments;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kraftd_core::types::NodeId;
+
 use self::brokers::BrokerContext;
 pub use self::quorum::{HANDOVER_MS, QuorumPhase};
 use crate::checks::table::{Check, CheckTrait};
@@ -38,10 +40,10 @@ pub(crate) struct OperationContext {
     /// Whether this node has learned of a new leader, or lost its leader, in the last few seconds.
     has_new_leader: bool,
     /// The phase of each controller, by node id.
-    controller_phases: BTreeMap<i32, NodePhase>,
+    controller_phases: BTreeMap<NodeId, NodePhase>,
     /// The starting controllers that have not responded yet.
-    awaited_controllers: BTreeSet<i32>,
-    brokers: BTreeMap<i32, BrokerContext>,
+    awaited_controllers: BTreeSet<NodeId>,
+    brokers: BTreeMap<NodeId, BrokerContext>,
     /// The unfenced brokers whose port does not respond. Empty unless the quorum has no leader.
     pub(crate) lost_brokers: frozen::LostBrokers,
 }
@@ -53,12 +55,12 @@ impl OperationContext {
         let quorum = QuorumPhase::of_cluster(facts, &quorum_answers);
 
         let members = quorum_answers.members.iter();
-        let controllers = members.clone().map(|member| (member.id.0, member.phase));
+        let controllers = members.clone().map(|member| (member.id, member.phase));
         let awaited_members =
             members.filter(|member| member.phase == NodePhase::Starting && member.view.is_none());
         let registered_brokers = subject.image().brokers().values();
         let brokers =
-            registered_brokers.map(|broker| (broker.id.0, BrokerContext::of(subject, broker)));
+            registered_brokers.map(|broker| (broker.id, BrokerContext::of(subject, broker)));
 
         let lost_brokers = if quorum == QuorumPhase::Leaderless {
             frozen::find_lost_brokers(subject)
@@ -70,7 +72,7 @@ impl OperationContext {
             quorum_phase: quorum,
             has_new_leader: quorum::has_new_leader(facts, subject.now),
             controller_phases: controllers.collect(),
-            awaited_controllers: awaited_members.map(|member| member.id.0).collect(),
+            awaited_controllers: awaited_members.map(|member| member.id).collect(),
             brokers: brokers.collect(),
             lost_brokers,
         }
@@ -136,7 +138,7 @@ impl OperationContext {
 
     /// Whether this controller is starting and has not responded yet. A Java controller fetches for
     /// seconds before it responds to its first request.
-    pub(crate) fn awaits_first_response(&self, controller: i32) -> bool {
+    pub(crate) fn awaits_first_response(&self, controller: NodeId) -> bool {
         self.awaited_controllers.contains(&controller)
     }
 

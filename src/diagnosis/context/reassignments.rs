@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_core::image::{ConfigMap, FoundPartition, Image, Partition, configs};
 use kraftd_core::types::format::{count, number};
-use kraftd_core::types::{PartitionId, SickBroker, SickReason};
+use kraftd_core::types::{NodeId, PartitionId, SickBroker, SickReason};
 
 use crate::checks::table::{Check, CheckTrait};
 use crate::facts::cluster::ClusterFacts;
@@ -40,15 +40,16 @@ fn copy_targets<'a>(
     image: &'a Image,
     facts: &'a ClusterFacts,
     found_partition: FoundPartition<'a>,
-) -> impl Iterator<Item = i32> {
+) -> impl Iterator<Item = NodeId> {
     let partition = found_partition.state;
-    partition.adding().iter().copied().filter(move |id| {
-        let progress = facts.progress(image, *id, true);
+    let copying_ids = partition.adding().iter().copied().filter(move |id| {
+        let progress = facts.progress(image, NodeId(*id), true);
         partition.leader() >= 0
             && image.may_lead(partition, *id)
             && !partition.isr().contains(id)
             && progress.is_none_or(|progress| progress.idle_ms < COPY_IDLE_AFTER_MS)
-    })
+    });
+    copying_ids.map(NodeId)
 }
 
 impl ClusterFacts {
@@ -66,8 +67,8 @@ impl ClusterFacts {
 }
 
 /// The load that the running reassignments put on each broker, by broker id.
-fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
-    let mut loads = BTreeMap::<i32, ReassignmentLoad>::new();
+fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<NodeId, ReassignmentLoad> {
+    let mut loads = BTreeMap::<NodeId, ReassignmentLoad>::new();
     for partition in subject.image().partitions_not_fully_in_sync() {
         let mut is_copied = false;
         for target in copy_targets(subject.image(), subject.facts, partition) {
@@ -77,7 +78,7 @@ fn loads_by_broker(subject: &Subject<'_>) -> BTreeMap<i32, ReassignmentLoad> {
         }
 
         if is_copied {
-            let load = loads.entry(partition.state.leader()).or_default();
+            let load = loads.entry(NodeId(partition.state.leader())).or_default();
             load.partitions.add(subject.list_length_max(), partition);
             load.is_source = true;
         }
@@ -112,7 +113,7 @@ pub(super) fn add_reassignment_as_cause(subject: &Subject<'_>, findings: &mut Ve
 /// The diagnosis that a `broker-sick` finding reports. Other findings have none.
 fn sick_broker_diagnosis<'a>(
     finding: &Finding,
-    diagnoses: &'a BTreeMap<i32, SickBroker>,
+    diagnoses: &'a BTreeMap<NodeId, SickBroker>,
 ) -> Option<&'a SickBroker> {
     if finding.check != Check::BrokerSick {
         return None;
@@ -120,7 +121,7 @@ fn sick_broker_diagnosis<'a>(
     diagnoses.get(finding.brokers.first()?)
 }
 
-fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<i32, SickBroker>) -> bool {
+fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<NodeId, SickBroker>) -> bool {
     // A hung or outdated broker applies no metadata, which no replication load explains.
     let illness = sick_broker_diagnosis(finding, diagnoses).map(|diagnosis| diagnosis.illness);
     let applies_no_metadata = matches!(illness, Some(SickReason::Hung | SickReason::Outdated));
@@ -133,14 +134,14 @@ fn add_cause_to_sick_broker(
     subject: &Subject<'_>,
     finding: &mut Finding,
     diagnosis: &SickBroker,
-    loads: &BTreeMap<i32, ReassignmentLoad>,
+    loads: &BTreeMap<NodeId, ReassignmentLoad>,
 ) {
     let is_unreachable_leader = diagnosis.illness == SickReason::Unreachable;
 
     // Check for a throttle before checking for load. The advice for load is to set a low throttle,
     // which would worsen the stall of a follower that is already throttled.
     if !is_unreachable_leader
-        && let Some(rate) = throttle_on_in_sync_follower(subject.image(), diagnosis.broker.0)
+        && let Some(rate) = throttle_on_in_sync_follower(subject.image(), diagnosis.broker)
     {
         reword_stalled_follower_finding(finding, diagnosis);
         add_throttle_as_cause(finding, rate);
@@ -154,7 +155,7 @@ fn add_cause_to_sick_broker(
 
     if is_unreachable_leader {
         // Only a copy from this leader can stall all of its followers. A load elsewhere cannot.
-        let is_copied_from_leader = loaded_broker == diagnosis.broker.0 && load.is_source;
+        let is_copied_from_leader = loaded_broker == diagnosis.broker && load.is_source;
         if !is_copied_from_leader {
             return;
         }
@@ -171,8 +172,8 @@ fn likeliest_load<'a>(
     subject: &Subject<'_>,
     finding: &Finding,
     diagnosis: Option<&SickBroker>,
-    loads: &'a BTreeMap<i32, ReassignmentLoad>,
-) -> Option<(i32, &'a ReassignmentLoad)> {
+    loads: &'a BTreeMap<NodeId, ReassignmentLoad>,
+) -> Option<(NodeId, &'a ReassignmentLoad)> {
     let involved_ids = involved_brokers(subject, finding, diagnosis);
     let loaded_brokers = involved_ids
         .iter()
@@ -185,11 +186,11 @@ fn likeliest_load<'a>(
 /// Returns the follower throttle of broker `id` in bytes/s, if it applies to a replica that is in
 /// the ISR. Kafka throttles even a new replica that has joined the ISR, whenever that replica is
 /// behind the leader.
-fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
+fn throttle_on_in_sync_follower(image: &Image, id: NodeId) -> Option<u64> {
     let rate = throttle_rate(image, id, FOLLOWER_THROTTLE_RATE_KEY)?;
 
     let is_in_sync_follower =
-        |partition: Partition<'_>| partition.leader() != id && partition.isr().contains(&id);
+        |partition: Partition<'_>| partition.leader() != id.0 && partition.isr().contains(&id.0);
     let throttles_in_sync_replica = |(name, config): (&str, &ConfigMap)| {
         let throttled_replicas = config.get(FOLLOWER_THROTTLED_REPLICAS_KEY);
         let Some((replicas, topic)) = throttled_replicas.zip(image.topic_by_name(name)) else {
@@ -199,7 +200,7 @@ fn throttle_on_in_sync_follower(image: &Image, id: i32) -> Option<u64> {
         // The entries are `partition:broker`, or a single `*`.
         let mut entries = replicas.split(',').map(str::trim);
         entries.any(|entry| match entry.split_once(':') {
-            Some((index, broker)) if broker.parse() == Ok(id) => {
+            Some((index, broker)) if broker.parse() == Ok(id.0) => {
                 let index = index.parse().ok().map(PartitionId);
                 let partition = index.and_then(|index| topic.partition(index));
                 partition.is_some_and(is_in_sync_follower)
@@ -235,7 +236,7 @@ fn involved_brokers(
     subject: &Subject<'_>,
     finding: &Finding,
     diagnosis: Option<&SickBroker>,
-) -> Vec<i32> {
+) -> Vec<NodeId> {
     let peers = diagnosis.iter().flat_map(|diagnosis| &diagnosis.peers);
     let effects = finding.effects.iter();
     let partitions = effects.flat_map(|effect| subject.partitions(&effect.partitions));
@@ -243,8 +244,8 @@ fn involved_brokers(
 
     let named_brokers = finding.brokers.iter().copied();
     named_brokers
-        .chain(peers.map(|id| id.0))
-        .chain(leaders)
+        .chain(peers.copied())
+        .chain(leaders.into_iter().map(NodeId))
         .collect()
 }
 
@@ -259,7 +260,7 @@ fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &SickBrok
     let step = format!(
         "Check the connections from the other brokers to the advertised.listeners of broker {id}."
     );
-    finding.replace_step(step, vec![Action::Inspect(id.0).into()]);
+    finding.replace_step(step, vec![Action::Inspect(id).into()]);
 }
 
 /// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
@@ -277,7 +278,7 @@ fn reword_stalled_follower_finding(finding: &mut Finding, diagnosis: &SickBroker
 fn add_load_as_cause(
     subject: &Subject<'_>,
     finding: &mut Finding,
-    id: i32,
+    id: NodeId,
     load: &ReassignmentLoad,
 ) {
     let direction = if load.is_source { "from" } else { "to" };

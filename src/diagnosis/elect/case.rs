@@ -183,11 +183,11 @@ impl PartitionElection {
             broker,
             phase: ReplicaPhase::of(rules.image, state, broker),
             can_lead: rules.image.may_lead(state, broker),
-            is_starting: subject.is_starting(broker)
+            is_starting: subject.is_starting(NodeId(broker))
                 && rules.image.has_online_replica(state, broker),
             is_cut_off: subject
                 .facts
-                .controller_list_if_cut_off(rules.image, broker)
+                .controller_list_if_cut_off(rules.image, NodeId(broker))
                 .is_some()
                 && rules.image.has_online_replica(state, broker),
             was_in_sync: state.isr().contains(&broker) || state.elr().contains(&broker),

@@ -1,7 +1,6 @@
 //! Builds [`ClusterFacts`] from the responses of the controllers and the brokers.
 
 use kraftd_core::image::Image;
-use kraftd_core::types::NodeId;
 
 use super::broker::{BrokerRun, Brokers};
 use super::cluster::ClusterFacts;
@@ -30,7 +29,7 @@ impl ClusterFacts {
         let controller_settings = controllers
             .members
             .iter()
-            .filter_map(|member| Some((member.id.0, member.view?.settings.clone()?)));
+            .filter_map(|member| Some((member.id, member.view?.settings.clone()?)));
 
         Self {
             brokers: report::decode(broker_report_bytes.unwrap_or_default()),
@@ -48,7 +47,7 @@ impl ClusterFacts {
     pub fn merge_current_measurements(&mut self, mut measured_brokers: Brokers, image: &Image) {
         let has_epochs = self.source.broker_view().is_none();
         for (id, facts) in self.brokers.iter_mut().chain(&mut measured_brokers) {
-            let (Some(broker), Some(measured)) = (image.broker(NodeId(*id)), facts.run) else {
+            let (Some(broker), Some(measured)) = (image.broker(*id), facts.run) else {
                 continue;
             };
 

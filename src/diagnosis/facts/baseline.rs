@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use kraftd_core::records::Record;
-use kraftd_core::types::{Offset, Uuid};
+use kraftd_core::types::{NodeId, Offset, Uuid};
 
 use super::layout::INTERNAL_TOPICS;
 
@@ -17,7 +17,7 @@ use super::layout::INTERNAL_TOPICS;
 pub struct Baseline {
     /// The end offset of the snapshot, exclusive.
     end_offset: Offset,
-    directories: BTreeMap<i32, Vec<Uuid>>,
+    directories: BTreeMap<NodeId, Vec<Uuid>>,
     /// The ids of the internal topics, in the order of [`INTERNAL_TOPICS`].
     pub(super) internal_topic_ids: [Option<Uuid>; INTERNAL_TOPICS.len()],
 }
@@ -44,7 +44,7 @@ impl Baseline {
         match record {
             Record::RegisterBroker(broker) => {
                 self.directories
-                    .insert(broker.broker_id, broker.log_dirs.clone());
+                    .insert(NodeId(broker.broker_id), broker.log_dirs.clone());
             }
             Record::Topic(topic) => {
                 if let Some(index) = INTERNAL_TOPICS.iter().position(|name| *name == topic.name) {
@@ -60,7 +60,7 @@ impl Baseline {
         self.end_offset <= offset
     }
 
-    pub(super) fn directories(&self, broker: i32) -> Option<&[Uuid]> {
+    pub(super) fn directories(&self, broker: NodeId) -> Option<&[Uuid]> {
         self.directories.get(&broker).map(Vec::as_slice)
     }
 }

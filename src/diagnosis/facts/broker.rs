@@ -7,6 +7,7 @@ use kraftd_common::certificate::Validity;
 use kraftd_common::layers::Place;
 use kraftd_common::reason::{PortSymptom, Reason};
 use kraftd_core::image::Broker;
+use kraftd_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::fact::Fact;
@@ -17,7 +18,7 @@ use super::readings::{Disk, Progress, Settings, Slowness, Stall};
 pub const MEASURING_MS_MIN: u64 = 14_000;
 
 /// The facts about each broker, by broker id.
-pub type Brokers = BTreeMap<i32, BrokerFacts>;
+pub type Brokers = BTreeMap<NodeId, BrokerFacts>;
 
 /// A config whose effective value at a broker differs from its value in the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

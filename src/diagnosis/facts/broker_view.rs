@@ -10,7 +10,7 @@ use kraftd_core::keys::MIN_ISR;
 use kraftd_core::raft::DescribeQuorumResponse;
 use kraftd_core::types::features::ELR_VERSION;
 use kraftd_core::types::format::count;
-use kraftd_core::types::{ErrorCode, HostPort};
+use kraftd_core::types::{ErrorCode, HostPort, NodeId};
 
 use super::fact::Fact;
 use super::voter::{Answer, VoterFacts};
@@ -37,9 +37,9 @@ pub struct BrokerView {
     /// Whether all requests of the last refresh, to all known brokers, got no response.
     pub is_unanswered: bool,
     /// For each broker, the number of topics in its log directories that the image lacks.
-    pub hidden_topic_counts: BTreeMap<i32, Fact<usize>>,
+    pub hidden_topic_counts: BTreeMap<NodeId, Fact<usize>>,
     /// The brokers that cannot list all their topics: they are fenced, or a directory is offline.
-    pub brokers_without_topic_list: BTreeSet<i32>,
+    pub brokers_without_topic_list: BTreeSet<NodeId>,
     /// Whether the principal may describe every possible topic. `None` if the ACLs are unknown or
     /// were not requested.
     pub may_describe_all_topics: Option<bool>,
@@ -178,7 +178,7 @@ impl BrokerView {
 
     /// Why `broker` may host topics that are missing from the image. `None` if it hosts no such
     /// topic.
-    pub fn why_topics_hidden_on(&self, broker: i32) -> Option<ViewLimitation> {
+    pub fn why_topics_hidden_on(&self, broker: NodeId) -> Option<ViewLimitation> {
         // If the principal may describe all topics, none is hidden, even on a broker that cannot
         // list its topics.
         let lacks_topic_list = self.brokers_without_topic_list.contains(&broker);
@@ -261,8 +261,8 @@ impl BrokerView {
         image
             .brokers()
             .values()
-            .filter(|broker| !(broker.fenced && had_no_hidden_topics(broker.id.0)))
-            .filter_map(|broker| self.why_topics_hidden_on(broker.id.0))
+            .filter(|broker| !(broker.fenced && had_no_hidden_topics(broker.id)))
+            .filter_map(|broker| self.why_topics_hidden_on(broker.id))
             .min_by_key(|limitation| !limitation.is_permanent)
     }
 

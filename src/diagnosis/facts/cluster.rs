@@ -10,8 +10,8 @@ use kraftd_core::controller::configs::unclean::UncleanElections;
 use kraftd_core::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use kraftd_core::image::Image;
 use kraftd_core::keys::MIN_ISR;
-use kraftd_core::types::Timestamp;
 use kraftd_core::types::report::Refusal;
+use kraftd_core::types::{NodeId, Timestamp};
 
 use super::broker::{BrokerFacts, Brokers, Replication};
 use super::destination::AddressTests;
@@ -29,7 +29,7 @@ use crate::facts::readings::Settings;
 /// diagnosis yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SuspectedBrokers {
-    pub brokers: BTreeSet<i32>,
+    pub brokers: BTreeSet<NodeId>,
     /// Whether sampling has ended, so that the suspicion will be neither confirmed nor cleared.
     pub has_sampling_ended: bool,
 }
@@ -42,8 +42,8 @@ pub struct PastProblem {
     pub is_critical: bool,
     pub text: String,
     pub last_seen: Timestamp,
-    pub brokers: Vec<i32>,
-    pub controller: Option<i32>,
+    pub brokers: Vec<NodeId>,
+    pub controller: Option<NodeId>,
     pub topics: Vec<Arc<str>>,
 }
 
@@ -66,7 +66,7 @@ pub struct ClusterFacts {
     /// The local node, if this process is a running node. `None` in a CLI command.
     pub local_node: Option<LocalNode>,
     /// The configs of each controller that has reported them, by node id.
-    pub controller_settings: BTreeMap<i32, ControllerSettings>,
+    pub controller_settings: BTreeMap<NodeId, ControllerSettings>,
     /// The problems that have occurred repeatedly. Only a running node tracks them, so this is
     /// empty in a CLI command.
     pub recurring_problems: Vec<PastProblem>,
@@ -82,9 +82,9 @@ impl ClusterFacts {
     pub(super) fn of_active_brokers<'a>(
         &'a self,
         image: &'a Image,
-    ) -> impl Iterator<Item = (i32, Option<&'a BrokerFacts>)> {
+    ) -> impl Iterator<Item = (NodeId, Option<&'a BrokerFacts>)> {
         let active_brokers = image.brokers().values().filter(|broker| broker.is_active());
-        active_brokers.map(|broker| (broker.id.0, self.brokers.get(&broker.id.0)))
+        active_brokers.map(|broker| (broker.id, self.brokers.get(&broker.id)))
     }
 
     /// Whether every active broker has an entry in `brokers` that satisfies `predicate`.
@@ -101,7 +101,7 @@ impl ClusterFacts {
     pub fn broker_settings<'a>(
         &'a self,
         image: &'a Image,
-    ) -> impl Iterator<Item = (i32, &'a Settings)> {
+    ) -> impl Iterator<Item = (NodeId, &'a Settings)> {
         self.of_active_brokers(image)
             .filter_map(|(id, facts)| Some((id, facts?.settings.value()?)))
     }
@@ -159,7 +159,7 @@ impl ClusterFacts {
     pub(crate) fn unclean_elections(&self, image: &Image) -> UncleanElections {
         let leader = self.quorum.leader;
         let static_value = leader
-            .and_then(|id| self.controller_settings.get(&id.0))
+            .and_then(|id| self.controller_settings.get(&id))
             .and_then(|settings| settings.get(UNCLEAN_ELECTION_CONFIG));
         UncleanElections::resolve(image, leader, static_value.map(String::as_str))
     }
@@ -183,12 +183,12 @@ impl ClusterFacts {
     }
 
     /// The way in which the last attempt to connect to this fenced broker's port failed.
-    pub fn port_symptom(&self, id: i32) -> Option<PortSymptom> {
+    pub fn port_symptom(&self, id: NodeId) -> Option<PortSymptom> {
         self.brokers.get(&id)?.port_symptom
     }
 
     /// A volume that was about to be full when this broker last responded.
-    pub fn nearly_full_disk(&self, id: i32) -> Option<&Disk> {
+    pub fn nearly_full_disk(&self, id: NodeId) -> Option<&Disk> {
         self.brokers.get(&id)?.nearly_full_disks.first()
     }
 }

@@ -35,7 +35,7 @@ pub struct AddressTestPlan {
 pub(crate) struct ControllerList<'a> {
     /// The config that holds the list.
     pub(crate) key: &'a str,
-    pub(crate) brokers: Vec<i32>,
+    pub(crate) brokers: Vec<NodeId>,
     /// Empty if the list is too long, or malformed.
     pub(crate) destinations: AddressTests,
 }
@@ -90,12 +90,12 @@ impl ClusterFacts {
     /// The distinct lists of controllers of the active brokers. Empty if the voters are unknown.
     pub(crate) fn controller_lists<'a>(&'a self, image: &'a Image) -> Vec<ControllerList<'a>> {
         // Most clusters have one list for all brokers, which is then judged only once.
-        let mut brokers_by_property = BTreeMap::<_, Vec<i32>>::new();
+        let mut brokers_by_property = BTreeMap::<_, Vec<NodeId>>::new();
         for (id, settings) in self.broker_settings(image) {
             // A combined node that votes needs no list, because each new leader contacts it.
             if let Some(property) = controller_list(settings)
                 && !self.quorum.voters.is_empty()
-                && !self.quorum.has_voter(NodeId(id))
+                && !self.quorum.has_voter(id)
             {
                 brokers_by_property.entry(property).or_default().push(id);
             }

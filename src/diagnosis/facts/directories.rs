@@ -5,7 +5,7 @@
 //! or UNASSIGNED on a broker with several directories. Only a comparison of the broker's
 //! registrations shows that a directory is gone.
 
-use kraftd_core::types::{Offset, Timestamp, Uuid};
+use kraftd_core::types::{NodeId, Offset, Timestamp, Uuid};
 
 use super::baseline::Baseline;
 
@@ -138,7 +138,7 @@ impl DirectoryHistory {
         else {
             return Some(DirectoryLoss::Possible);
         };
-        let Some(previous_directories) = baseline.directories(broker) else {
+        let Some(previous_directories) = baseline.directories(NodeId(broker)) else {
             // A broker that is not in the snapshot is new and has lost nothing, unless an
             // unregistration explains its absence.
             return first_registration

@@ -39,9 +39,9 @@ pub(crate) const INTER_BROKER_THROTTLE_KEYS: [&str; 2] =
 
 /// The rate in bytes/s that the throttle config `key` sets for broker `id`. The broker's own value
 /// overrides the cluster default.
-pub(crate) fn throttle_rate(image: &Image, id: i32, key: &str) -> Option<u64> {
+pub(crate) fn throttle_rate(image: &Image, id: NodeId, key: &str) -> Option<u64> {
     let layers = [
-        image.node_config(NodeId(id)),
+        image.node_config(id),
         image.config(&ConfigResource::all_brokers()),
     ];
     let mut values = layers.into_iter().filter_map(|configs| configs?.get(key));
@@ -177,12 +177,13 @@ impl ClusterLayout {
     pub(super) fn gives_same_weaknesses<'a>(
         &self,
         other: &Self,
-        mut broker_ids: impl Iterator<Item = &'a i32>,
+        mut broker_ids: impl Iterator<Item = &'a NodeId>,
     ) -> bool {
         self.rack_count == other.rack_count
             && self.unclean_elections == other.unclean_elections
-            && broker_ids
-                .all(|id| self.rack_index_by_broker.get(id) == other.rack_index_by_broker.get(id))
+            && broker_ids.all(|id| {
+                self.rack_index_by_broker.get(&id.0) == other.rack_index_by_broker.get(&id.0)
+            })
     }
 
     /// The weaknesses in the configs of a topic.

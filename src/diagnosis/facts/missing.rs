@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::controller::protections::SickBrokerAction;
+use kraftd_core::types::NodeId;
 
 use super::broker::BrokerFacts;
 use super::subject::Subject;
@@ -14,8 +15,8 @@ use super::voter::VoterFacts;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AffectedNodes {
     Cluster,
-    Brokers(Vec<i32>),
-    Controllers(Vec<i32>),
+    Brokers(Vec<NodeId>),
+    Controllers(Vec<NodeId>),
 }
 
 /// The reasons why one kind of fact is missing, each with the nodes to which it applies.
@@ -35,10 +36,10 @@ pub(super) fn missing_if(is_missing: bool, reason_text: &str) -> MissingReasons 
 /// Groups the nodes by their reason. Failures at different addresses form one group if their errors
 /// are equal.
 fn group_by_reason(
-    nodes: impl Iterator<Item = (i32, Reason)>,
-    to_place: fn(Vec<i32>) -> AffectedNodes,
+    nodes: impl Iterator<Item = (NodeId, Reason)>,
+    to_place: fn(Vec<NodeId>) -> AffectedNodes,
 ) -> MissingReasons {
-    let mut groups = BTreeMap::<String, (Reason, Vec<i32>)>::new();
+    let mut groups = BTreeMap::<String, (Reason, Vec<NodeId>)>::new();
     for (id, reason) in nodes {
         let (_, ids) = groups
             .entry(reason.to_string())
@@ -88,7 +89,7 @@ impl Subject<'_> {
         &self,
         why_missing: fn(&BrokerFacts) -> Option<&Reason>,
     ) -> MissingReasons {
-        let is_in_scope = |id: i32| !matches!(self.scope, Scope::Broker(other) if other != id);
+        let is_in_scope = |id: NodeId| !matches!(self.scope, Scope::Broker(other) if other != id);
         let active_brokers = self.facts.of_active_brokers(self.image());
         let checked_brokers = active_brokers.filter(|(id, _)| is_in_scope(*id));
 
@@ -128,7 +129,7 @@ impl Subject<'_> {
                     error.cloned().unwrap_or(Reason::Unanswered)
                 }
             };
-            Some((id.0, reason))
+            Some((id, reason))
         });
         group_by_reason(reasons_by_voter, AffectedNodes::Controllers)
     }

@@ -5,8 +5,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use kraftd_core::types::Timestamp;
 use kraftd_core::types::format::age_ms;
+use kraftd_core::types::{NodeId, Timestamp};
 
 const IDS_PER_BLOCK: u64 = 1_000;
 const BLOCKS_MAX: usize = 8_192;
@@ -20,7 +20,7 @@ const CLOCK_SKEW_MS_MAX: i64 = 10_000;
 
 /// The latest allocations of producer id blocks, each with its time and broker, oldest first.
 #[derive(Clone, Debug, Default)]
-pub struct ProducerIdBlocks(VecDeque<(Timestamp, i32)>);
+pub struct ProducerIdBlocks(VecDeque<(Timestamp, NodeId)>);
 
 /// The rate of new producer ids in one time window.
 pub struct ProducerIdRate {
@@ -30,11 +30,11 @@ pub struct ProducerIdRate {
     /// blocks, and the next block is not overdue.
     pub is_sustained: bool,
     /// The brokers that have allocated blocks in the window, the busiest first.
-    pub brokers: Vec<i32>,
+    pub brokers: Vec<NodeId>,
 }
 
 impl ProducerIdBlocks {
-    pub(crate) fn add(&mut self, time: Timestamp, broker: i32) {
+    pub(crate) fn add(&mut self, time: Timestamp, broker: NodeId) {
         if self.0.len() == BLOCKS_MAX {
             self.0.pop_front();
         }
@@ -58,7 +58,7 @@ impl ProducerIdBlocks {
             .take_while(|(block_age_ms, _)| *block_age_ms < window_ms);
 
         let mut blocks_by_quarter = [0; 4];
-        let mut blocks_by_broker = BTreeMap::<i32, u64>::new();
+        let mut blocks_by_broker = BTreeMap::<NodeId, u64>::new();
         for (block_age_ms, broker) in blocks_in_window {
             blocks_by_quarter[(4 * block_age_ms / window_ms) as usize] += 1;
             *blocks_by_broker.entry(broker).or_default() += 1;

@@ -13,8 +13,8 @@ impl ClusterFacts {
     /// The replication progress of broker `id`. If `is_move` is true, it covers the replicas that
     /// reassignments add to the broker; otherwise it covers the broker's lagging replicas.
     /// Measurements from an earlier broker epoch are ignored.
-    pub fn progress(&self, image: &Image, id: i32, is_move: bool) -> Option<&Progress> {
-        let epoch = image.broker(NodeId(id))?.epoch.0;
+    pub fn progress(&self, image: &Image, id: NodeId, is_move: bool) -> Option<&Progress> {
+        let epoch = image.broker(id)?.epoch.0;
         let replication = self.brokers.get(&id)?.replication.value()?;
         replication
             .progress
@@ -22,7 +22,7 @@ impl ClusterFacts {
             .find(|progress| progress.epoch == epoch && progress.is_move == is_move)
     }
 
-    pub fn is_stuck(&self, image: &Image, id: i32, is_move: bool) -> bool {
+    pub fn is_stuck(&self, image: &Image, id: NodeId, is_move: bool) -> bool {
         self.progress(image, id, is_move)
             .is_some_and(|progress| progress.is_stuck)
     }

@@ -176,14 +176,14 @@ impl QuorumView {
 
     /// The diagnosis of each sick broker, by broker id. If both the leader and this process have
     /// diagnosed a broker, the more severe diagnosis is returned.
-    pub fn diagnoses(&self) -> BTreeMap<i32, SickBroker> {
+    pub fn diagnoses(&self) -> BTreeMap<NodeId, SickBroker> {
         let mut diagnoses =
             Vec::from_iter(self.broker_notes.iter().filter_map(SickBroker::of_note));
         diagnoses.sort_by_key(|diagnosis| (diagnosis.broker, diagnosis.illness));
         diagnoses.dedup_by_key(|diagnosis| diagnosis.broker);
         diagnoses
             .into_iter()
-            .map(|diagnosis| (diagnosis.broker.0, diagnosis))
+            .map(|diagnosis| (diagnosis.broker, diagnosis))
             .collect()
     }
 
@@ -193,14 +193,18 @@ impl QuorumView {
     pub fn brokers_listed_as_sick<'a>(
         &self,
         image: &'a Image,
-    ) -> impl Iterator<Item = i32> + use<'a> {
+    ) -> impl Iterator<Item = NodeId> + use<'a> {
         let sick_list = (!self.is_led_by_java()).then(|| ProtectionPolicy::sick_brokers(image));
-        let is_active = |id: &i32| image.broker(NodeId(*id)).is_some_and(Broker::is_active);
-        sick_list.unwrap_or_default().ids().filter(is_active)
+        let is_active = |id: &NodeId| image.broker(*id).is_some_and(Broker::is_active);
+        sick_list
+            .unwrap_or_default()
+            .ids()
+            .map(NodeId)
+            .filter(is_active)
     }
 
     /// The brokers that have a diagnosis or are listed as sick.
-    pub fn sick_broker_ids(&self, image: &Image) -> BTreeSet<i32> {
+    pub fn sick_broker_ids(&self, image: &Image) -> BTreeSet<NodeId> {
         self.diagnoses()
             .into_keys()
             .chain(self.brokers_listed_as_sick(image))

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use kraftd_core::types::NodeId;
+
 /// A partition that has a leader, but does not work for some clients.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Stall {
@@ -58,7 +60,7 @@ pub struct Overridden {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Disk {
     /// The id of the broker.
-    pub broker: i32,
+    pub broker: NodeId,
     /// The log directories on the volume.
     pub paths: Vec<String>,
     /// The size of the volume.
@@ -105,9 +107,9 @@ pub struct TopicSize {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Slowness {
     /// The id of the follower.
-    pub broker: i32,
+    pub broker: NodeId,
     /// The leaders behind which the follower is late.
-    pub leaders: Vec<i32>,
+    pub leaders: Vec<NodeId>,
     /// The share of the samples in which the follower was late.
     pub late_percent: i32,
     /// The share of the samples in which the other followers were late.
@@ -120,7 +122,7 @@ pub struct Slowness {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Progress {
     /// The id of the follower.
-    pub broker: i32,
+    pub broker: NodeId,
     /// The follower's broker epoch.
     pub epoch: i64,
     /// Whether reassignments add these replicas.

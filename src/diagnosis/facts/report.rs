@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kraftd_common::reason::Reason;
+use kraftd_core::types::NodeId;
 use lz4_flex::block;
 
 use super::broker::{BrokerFacts, Brokers};
@@ -58,7 +59,7 @@ fn serialize(brokers: &Brokers) -> Option<Bytes> {
 /// At most `limit` of the `disks`, and the lists of at most `limit` brokers.
 fn limited_facts(brokers: &Brokers, disks: &[&Disk], limit: usize) -> Brokers {
     let (kept_disks, dropped_disks) = disks.split_at(limit.min(disks.len()));
-    let mut disks_by_broker = BTreeMap::<i32, Vec<Disk>>::new();
+    let mut disks_by_broker = BTreeMap::<NodeId, Vec<Disk>>::new();
     for &disk in kept_disks {
         let own_disks = disks_by_broker.entry(disk.broker).or_default();
         own_disks.push(disk.clone());
@@ -136,7 +137,7 @@ mod tests {
     /// Facts with a value of each type that a report can have.
     fn sample() -> BrokerFacts {
         let disk = Disk {
-            broker: 1,
+            broker: NodeId(1),
             topics: vec![TopicSize::default()],
             spares: vec![Spare::default()],
             ..Disk::default()
@@ -207,7 +208,7 @@ mod tests {
 
     #[test]
     fn report_is_read_back_unless_it_is_truncated_or_too_large() {
-        let brokers = Brokers::from([(1, sample())]);
+        let brokers = Brokers::from([(NodeId(1), sample())]);
         let report = encode(&brokers, 90);
         assert_eq!(decode(&report), brokers);
 
@@ -220,7 +221,7 @@ mod tests {
     fn full_brokers(count: i32, volumes: i64) -> Brokers {
         Brokers::from_iter((0..count).map(|broker| {
             let disks = (0..volumes).map(|free| Disk {
-                broker,
+                broker: NodeId(broker),
                 paths: vec![format!("/var/lib/kafka/{broker}/data-{free}")],
                 total: 1_000,
                 free,
@@ -233,7 +234,7 @@ mod tests {
                 measured_for_ms: 5,
                 ..BrokerFacts::default()
             };
-            (broker, facts)
+            (NodeId(broker), facts)
         }))
     }
 
@@ -241,7 +242,7 @@ mod tests {
     fn cut_report_keeps_the_worst_volume_of_each_broker_and_names_the_gap() {
         for (count, is_cut) in [(4, false), (300, false), (1_000, true)] {
             let read = decode(&encode(&full_brokers(count, 12), 90));
-            assert!(read.keys().copied().eq(0..count));
+            assert!(read.keys().map(|id| id.0).eq(0..count));
             for broker in read.values() {
                 let disks = broker.disks.value().unwrap();
                 assert_eq!((disks[0].free, disks.len() < 12), (0, is_cut));

@@ -57,7 +57,7 @@ impl<'a> Subject<'a> {
         }
 
         let is_known_broker =
-            |id| self.image().broker(NodeId(id)).is_some() || self.counts.brokers.contains_key(&id);
+            |id| self.image().broker(id).is_some() || self.counts.brokers.contains_key(&id);
         let (resource_kind, message) = match self.scope {
             Scope::Topic(name) if self.image().topic_by_name(name).is_none() => {
                 let message = format!(
@@ -92,14 +92,14 @@ impl<'a> Subject<'a> {
 
     /// Whether any of `brokers` is relevant to the checked scope: always for the whole cluster, and
     /// otherwise if it is the checked broker or has a replica of the checked topic.
-    pub(crate) fn scope_involves_any(&self, brokers: &[i32]) -> bool {
+    pub(crate) fn scope_involves_any(&self, brokers: &[NodeId]) -> bool {
         match self.scope {
             Scope::Cluster => true,
             Scope::Broker(id) => brokers.contains(&id),
             Scope::Topic(name) => self.image().topic_by_name(name).is_some_and(|topic| {
                 topic
                     .partitions()
-                    .any(|(_, state)| brokers.iter().any(|id| state.has_replica(*id)))
+                    .any(|(_, state)| brokers.iter().any(|id| state.has_replica(id.0)))
             }),
         }
     }
@@ -123,7 +123,7 @@ impl<'a> Subject<'a> {
     }
 
     /// Whether the broker has registered, and has not become active since.
-    pub(crate) fn is_starting(&self, id: i32) -> bool {
+    pub(crate) fn is_starting(&self, id: NodeId) -> bool {
         matches!(
             self.timeline.last_state_event(id),
             Some((_, BrokerEvent::Registered))
@@ -131,7 +131,7 @@ impl<'a> Subject<'a> {
     }
 
     /// Whether the broker has registered minutes ago, and has not become active since.
-    pub(crate) fn is_start_overdue(&self, id: i32) -> bool {
+    pub(crate) fn is_start_overdue(&self, id: NodeId) -> bool {
         matches!(
             self.timeline.last_state_event(id),
             Some((time, BrokerEvent::Registered)) if age_ms(time, self.as_of) >= START_OVERDUE_MS
@@ -141,8 +141,8 @@ impl<'a> Subject<'a> {
     /// The verb phrase for a broker's event, such as "was fenced". A fencing is described as
     /// "crashed" if the active controller has reported a crash, which the metadata log does not
     /// show.
-    pub fn describe_event(&self, id: i32, event: BrokerEvent) -> &'static str {
-        let has_crashed = self.quorum().has_note(NodeId(id), NoteKind::Crashed);
+    pub fn describe_event(&self, id: NodeId, event: BrokerEvent) -> &'static str {
+        let has_crashed = self.quorum().has_note(id, NoteKind::Crashed);
         match event {
             BrokerEvent::FellSilent | BrokerEvent::Fenced if has_crashed => "crashed",
             _ => event.verb_phrase(),
@@ -151,7 +151,7 @@ impl<'a> Subject<'a> {
 
     /// The time of the broker's last change of state. If no change was seen, returns the time of
     /// the oldest record that was read, so the state may be older.
-    pub(crate) fn unchanged_since(&self, id: i32) -> Option<Timestamp> {
+    pub(crate) fn unchanged_since(&self, id: NodeId) -> Option<Timestamp> {
         match self.timeline.last_state_event(id) {
             Some((time, _)) => Some(time),
             None => self.timeline.start().map(|(_, time)| time),
@@ -159,18 +159,18 @@ impl<'a> Subject<'a> {
     }
 
     /// Whether the broker is not registered, or has been fenced for at least an hour.
-    pub(crate) fn may_be_retired(&self, id: i32) -> bool {
+    pub(crate) fn may_be_retired(&self, id: NodeId) -> bool {
         let since = self.unchanged_since(id);
         let is_long_unchanged =
             since.is_some_and(|time| age_ms(time, self.as_of) >= RETIRED_AFTER_MS);
         self.image()
-            .broker(NodeId(id))
+            .broker(id)
             .is_none_or(|broker| broker.fenced && is_long_unchanged)
     }
 
     /// Whether this broker may get new replicas: it is active, and not cordoned.
-    pub(crate) fn is_assignable(&self, id: i32) -> bool {
-        let registration = self.image().broker(NodeId(id));
+    pub(crate) fn is_assignable(&self, id: NodeId) -> bool {
+        let registration = self.image().broker(id);
         registration.is_some_and(|broker| broker.is_active() && broker.has_uncordoned_dir())
     }
 
@@ -184,7 +184,7 @@ impl<'a> Subject<'a> {
 
     /// If the broker is in a restart loop, returns the number of its recent starts and the time of
     /// the earliest of those starts.
-    pub(crate) fn restart_loop(&self, id: i32) -> Option<(usize, Timestamp)> {
+    pub(crate) fn restart_loop(&self, id: NodeId) -> Option<(usize, Timestamp)> {
         let events = self.timeline.broker(id)?.events.iter();
         let recent_events =
             events.filter(|(time, _)| age_ms(*time, self.as_of) < RESTARTS_WINDOW_MS);
@@ -215,7 +215,7 @@ impl<'a> Subject<'a> {
 }
 
 /// The opening words of a message about these brokers: `Broker 1 has` or `Brokers 1, 2 have`.
-pub(crate) fn brokers_have(ids: &[i32]) -> String {
+pub(crate) fn brokers_have(ids: &[impl std::fmt::Display]) -> String {
     let id_list = examples(ids, ids.len());
     match ids {
         [_] => format!("Broker {id_list} has"),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use kraftd_core::controller::configs::min_isr::{MinIsr, MinIsrDefaults};
 use kraftd_core::controller::partitions::replica::ReplicaPhase;
 use kraftd_core::image::{FoundPartition, Image, Partition};
+use kraftd_core::types::NodeId;
 use smallvec::SmallVec;
 
 use super::by_shape::ShapeCache;
@@ -19,23 +20,23 @@ pub enum Scope<'a> {
     Cluster,
     Topic(&'a str),
     /// One broker, and the partitions that have a replica on it.
-    Broker(i32),
+    Broker(NodeId),
 }
 
 /// Why a partition lacks a leader or a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {
     /// The broker is fenced, shutting down or not registered.
-    BrokerDown(i32),
+    BrokerDown(NodeId),
     /// The broker is running, but the replica's log directory is offline.
-    DirectoryOffline(i32),
+    DirectoryOffline(NodeId),
     /// The partition is offline because none of its replicas may be elected, although all of them
     /// are running.
     NoCandidate,
     /// This broker is running, but its replica is not in the ISR.
-    Lagging(i32),
+    Lagging(NodeId),
     /// This broker leads the partition, and none of its several running followers is in the ISR.
-    NoFollowerInSync(i32),
+    NoFollowerInSync(NodeId),
     /// Only replicas that a reassignment adds are missing.
     Reassignment,
 }
@@ -72,7 +73,7 @@ impl PartitionSurvey {
         let mut trouble_cache = ShapeCache::default();
 
         let is_in_scope = |state: Partition<'_>| match scope {
-            Scope::Broker(id) => state.has_replica(id),
+            Scope::Broker(id) => state.has_replica(id.0),
             _ => true,
         };
         partitions
@@ -171,13 +172,13 @@ fn causes(image: &Image, partition: Partition<'_>) -> SmallVec<Cause, 4> {
         && down_replicas.is_empty()
         && running_replicas.len() > 1
     {
-        return SmallVec::from([Cause::NoFollowerInSync(partition.leader())]);
+        return SmallVec::from([Cause::NoFollowerInSync(NodeId(partition.leader()))]);
     }
 
     let cause_for_replica = |id| match ReplicaPhase::of(image, partition, id) {
-        ReplicaPhase::Down(_) => Cause::BrokerDown(id),
-        ReplicaPhase::DirectoryOffline => Cause::DirectoryOffline(id),
-        _ => Cause::Lagging(id),
+        ReplicaPhase::Down(_) => Cause::BrokerDown(NodeId(id)),
+        ReplicaPhase::DirectoryOffline => Cause::DirectoryOffline(NodeId(id)),
+        _ => Cause::Lagging(NodeId(id)),
     };
     let mut causes = SmallVec::from_iter(down_replicas.into_iter().map(cause_for_replica));
     // A running replica can lag only if there is a leader.

@@ -16,7 +16,7 @@ use kraftd_core::records::{
     BrokerRegistrationChangeRecord, PartitionChangeRecord, Record, RoutineChange, VersionedRecord,
 };
 use kraftd_core::types::ids::is_reserved;
-use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
+use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
 use smallvec::SmallVec;
 
 use super::baseline::Baseline;
@@ -184,7 +184,7 @@ pub struct Timeline {
     /// The offset and the time of the record from which the history is contiguous.
     start: Option<(Offset, Timestamp)>,
     end: Offset,
-    brokers: BTreeMap<i32, BrokerEventHistory>,
+    brokers: BTreeMap<NodeId, BrokerEventHistory>,
     /// The history of the partitions, which takes up to 25 MB. A clone of the timeline shares it
     /// until a partition changes.
     partitions: Arc<RecentMap<PartitionKey, PartitionHistory>>,
@@ -312,7 +312,7 @@ impl Timeline {
     }
 
     /// Whether the quorum has elected a leader since the last event of this broker.
-    pub(crate) fn has_election_since_last_event(&self, broker: i32) -> bool {
+    pub(crate) fn has_election_since_last_event(&self, broker: NodeId) -> bool {
         let Some((_, elected_at)) = self.last_quorum_election else {
             return false;
         };
@@ -367,22 +367,36 @@ impl Timeline {
             }
             Record::RegisterBroker(registration) => {
                 let starts_at_offset_zero = self.starts_at_offset_zero();
-                let directories = &mut self.broker_mut(registration.broker_id).directories;
+                let directories = &mut self.broker_mut(NodeId(registration.broker_id)).directories;
                 if starts_at_offset_zero {
                     directories.begin_at_log_start();
                 }
                 directories.register(&registration.log_dirs, offset, time);
-                self.note_event(registration.broker_id, time, BrokerEvent::Registered);
+                self.note_event(
+                    NodeId(registration.broker_id),
+                    time,
+                    BrokerEvent::Registered,
+                );
             }
-            Record::ProducerIds(block) => self.producer_id_blocks.add(time, block.broker_id),
+            Record::ProducerIds(block) => {
+                self.producer_id_blocks.add(time, NodeId(block.broker_id))
+            }
             Record::UnregisterBroker(unregistration) => {
-                let directories = &mut self.broker_mut(unregistration.broker_id).directories;
+                let directories = &mut self
+                    .broker_mut(NodeId(unregistration.broker_id))
+                    .directories;
                 directories.note_unregistration();
-                self.note_event(unregistration.broker_id, time, BrokerEvent::Unregistered);
+                self.note_event(
+                    NodeId(unregistration.broker_id),
+                    time,
+                    BrokerEvent::Unregistered,
+                );
             }
-            Record::FenceBroker(fencing) => self.note_event(fencing.id, time, BrokerEvent::Fenced),
+            Record::FenceBroker(fencing) => {
+                self.note_event(NodeId(fencing.id), time, BrokerEvent::Fenced)
+            }
             Record::UnfenceBroker(unfencing) => {
-                self.note_event(unfencing.id, time, BrokerEvent::Unfenced)
+                self.note_event(NodeId(unfencing.id), time, BrokerEvent::Unfenced)
             }
             Record::BrokerRegistrationChange(change) => {
                 self.change_broker(change, time, follows_leader_change)
@@ -417,7 +431,7 @@ impl Timeline {
         self.end = end;
     }
 
-    fn note_event(&mut self, broker: i32, time: Timestamp, event: BrokerEvent) {
+    fn note_event(&mut self, broker: NodeId, time: Timestamp, event: BrokerEvent) {
         let history = self.broker_mut(broker);
         if event == BrokerEvent::Registered {
             history.isr_exits.clear();
@@ -425,7 +439,7 @@ impl Timeline {
         push_bounded(&mut history.events, (time, event));
     }
 
-    fn broker_mut(&mut self, id: i32) -> &mut BrokerEventHistory {
+    fn broker_mut(&mut self, id: NodeId) -> &mut BrokerEventHistory {
         if self.brokers.len() >= ENTRIES_MAX && !self.brokers.contains_key(&id) {
             self.brokers.pop_first();
         }
@@ -441,7 +455,7 @@ impl Timeline {
         time: Timestamp,
         follows_leader_change: bool,
     ) {
-        let id = change.broker_id;
+        let id = NodeId(change.broker_id);
         if !change.log_dirs.is_empty() {
             self.broker_mut(id).directories.note_failed_directory();
             self.note_event(id, time, BrokerEvent::LostDirectory);
@@ -529,14 +543,14 @@ impl Timeline {
         // ISR have not fallen behind, so their exits are not recorded.
         if change.replicas.is_none() {
             for broker in old_isr.into_iter().filter(|id| !isr.contains(id)) {
-                self.note_isr_exit(broker, key, time);
+                self.note_isr_exit(NodeId(broker), key, time);
             }
         }
     }
 
     /// Records that a broker has left the ISR of a partition. The exit is ignored if the broker has
     /// just left another partition's ISR, because both exits then count as one event.
-    fn note_isr_exit(&mut self, broker: i32, key: PartitionKey, time: Timestamp) {
+    fn note_isr_exit(&mut self, broker: NodeId, key: PartitionKey, time: Timestamp) {
         let exits = &mut self.broker_mut(broker).isr_exits;
 
         // Leaving the same partition's ISR again is always a new event, because the broker must
@@ -579,11 +593,11 @@ impl Timeline {
     /// happened. `None` if nothing suggests a loss.
     pub(crate) fn directory_loss(
         &self,
-        broker: i32,
+        broker: NodeId,
         change: DirectoryChange,
     ) -> Option<DirectoryLoss> {
         let directories = &self.brokers.get(&broker)?.directories;
-        directories.loss_in_outage(broker, change, self.baseline.as_ref())
+        directories.loss_in_outage(broker.0, change, self.baseline.as_ref())
     }
 
     /// When the internal topic `name` was last deleted. If a deletion is only suspected, the result
@@ -640,12 +654,12 @@ impl Timeline {
         self.acl_creation_times.get(&id).copied()
     }
 
-    pub fn broker(&self, id: i32) -> Option<&BrokerEventHistory> {
+    pub fn broker(&self, id: NodeId) -> Option<&BrokerEventHistory> {
         self.brokers.get(&id)
     }
 
     /// The last event that changed whether the broker is registered, fenced or shutting down.
-    pub fn last_state_event(&self, id: i32) -> Option<(Timestamp, BrokerEvent)> {
+    pub fn last_state_event(&self, id: NodeId) -> Option<(Timestamp, BrokerEvent)> {
         let mut events = self.broker(id)?.events.iter().copied();
         events.rfind(|(_, event)| *event != BrokerEvent::LostDirectory)
     }
@@ -794,6 +808,6 @@ mod tests {
         let forgotten = Since::at_least(Timestamp(2));
         assert_eq!(timeline.isr_below_since(key(2), 3), Some(forgotten));
         let event = (Timestamp(2), BrokerEvent::FellSilent);
-        assert_eq!(timeline.last_state_event(1), Some(event));
+        assert_eq!(timeline.last_state_event(NodeId(1)), Some(event));
     }
 }

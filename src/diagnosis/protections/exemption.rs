@@ -6,8 +6,8 @@ use std::sync::Arc;
 use kraftd_core::controller::Settings;
 use kraftd_core::controller::protections::CrashExemptions;
 use kraftd_core::image::{Image, TopicRef};
-use kraftd_core::types::Uuid;
 use kraftd_core::types::format::{EXAMPLES_MAX, examples, form, list};
+use kraftd_core::types::{NodeId, Uuid};
 
 use super::slices::for_each_slice;
 
@@ -17,7 +17,7 @@ const LISTED_BROKERS_MAX: usize = 100;
 
 /// The brokers that are exempt from crash detection, and why.
 pub struct CrashDetectionExemption {
-    brokers: BTreeSet<i32>,
+    brokers: BTreeSet<NodeId>,
     /// One clause for each cause, with its topics.
     causes: Vec<String>,
 }
@@ -41,7 +41,7 @@ impl CrashDetectionExemption {
 
             for &partition in partitions {
                 if exemptions.risks_unclean_election(partition) {
-                    brokers.extend(partition.state.replicas());
+                    brokers.extend(partition.state.replicas().iter().copied().map(NodeId));
                     unclean_topics.add(partition.topic);
                 }
 
@@ -51,7 +51,7 @@ impl CrashDetectionExemption {
                 };
                 for member in [first, second] {
                     if exemptions.leaves_one_replica(partition, |id| id == member) {
-                        brokers.insert(member);
+                        brokers.insert(NodeId(member));
                         lone_topics.add(partition.topic);
                     }
                 }

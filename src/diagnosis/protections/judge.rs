@@ -12,6 +12,7 @@ use kraftd_core::keys::{
     BROKER_CLIENT_CONFIG, BROKER_CLIENT_LISTENER, COMPARE_MS, CRASH_DETECTION, PROTECTED_TOPICS,
     PROTECTIONS, SHUTDOWN_GUARD, SICK_ACTION, TRUSTED_DISKS,
 };
+use kraftd_core::types::NodeId;
 use kraftd_core::types::ids::DIR_MIGRATING;
 use kraftd_core::types::log_end::QueryFailure;
 use kraftd_core::types::protection::{
@@ -30,11 +31,11 @@ use crate::wording::noun_with_names;
 
 /// The brokers with a replica that has no directory id, so that the controller could not notice a
 /// new disk. A broker with exactly one log directory needs no such ids. This reads all partitions.
-pub fn brokers_without_directory_ids(current_image: impl Fn() -> Image) -> Vec<i32> {
+pub fn brokers_without_directory_ids(current_image: impl Fn() -> Image) -> Vec<NodeId> {
     let mut candidates = Vec::new();
     for broker in current_image().brokers().values() {
         if broker.directories.len() != 1 {
-            candidates.push(broker.id.0);
+            candidates.push(broker.id);
         }
     }
     if candidates.is_empty() {
@@ -47,7 +48,7 @@ pub fn brokers_without_directory_ids(current_image: impl Fn() -> Image) -> Vec<i
             let directories = partition.state.directories();
             for (id, directory) in partition.state.replicas().iter().zip(directories.iter()) {
                 if *directory == DIR_MIGRATING {
-                    let affected = candidates.extract_if(.., |candidate| candidate == id);
+                    let affected = candidates.extract_if(.., |candidate| candidate.0 == *id);
                     affected_broker_ids.extend(affected);
                 }
             }
@@ -131,10 +132,10 @@ pub struct ProtectionEvidence<'a> {
     pub authorizer: Option<&'a AuthorizerRules>,
     /// The result of the controller's access test at each broker, by broker id. A broker without an
     /// entry has not been tested yet.
-    pub trials: &'a BTreeMap<i32, Trial>,
+    pub trials: &'a BTreeMap<NodeId, Trial>,
     pub doubts: &'a AccessDoubts,
     /// The brokers with a replica that has no directory id, from [`brokers_without_directory_ids`].
-    pub brokers_without_directory_ids: &'a [i32],
+    pub brokers_without_directory_ids: &'a [NodeId],
     pub exemption: Option<&'a CrashDetectionExemption>,
 }
 
@@ -358,15 +359,15 @@ impl ProtectionEvidence<'_> {
         unmet_condition(ProtectionState::Off, format!("{key}={value}"), remedy)
     }
 
-    fn active_brokers(&self) -> impl Iterator<Item = i32> {
+    fn active_brokers(&self) -> impl Iterator<Item = NodeId> {
         let brokers = self.policy.image.brokers().values();
         brokers
             .filter(|broker| broker.is_active())
-            .map(|broker| broker.id.0)
+            .map(|broker| broker.id)
     }
 
     /// The active brokers whose access test has a result that satisfies `predicate`.
-    fn brokers_whose_test(&self, predicate: impl Fn(&Trial) -> bool) -> Vec<i32> {
+    fn brokers_whose_test(&self, predicate: impl Fn(&Trial) -> bool) -> Vec<NodeId> {
         Vec::from_iter(
             self.active_brokers()
                 .filter(|id| self.trials.get(id).is_some_and(&predicate)),
@@ -380,7 +381,7 @@ impl ProtectionEvidence<'_> {
             return unmet_condition(ProtectionState::Unknown, "no broker is running", "");
         }
 
-        let lacks_result = |id: &i32| !self.trials.get(id).is_some_and(&has_result);
+        let lacks_result = |id: &NodeId| !self.trials.get(id).is_some_and(&has_result);
         let untested_brokers = Vec::from_iter(self.active_brokers().filter(lacks_result));
         if untested_brokers.is_empty() {
             return Ok(());
@@ -604,6 +605,6 @@ fn credentials_remedy() -> String {
 }
 
 /// "broker 1 has" or "brokers 1, 2 have", in lower case for use within a sentence.
-fn brokers_have(ids: &[i32]) -> String {
+fn brokers_have(ids: &[NodeId]) -> String {
     subject::brokers_have(ids).to_lowercase()
 }

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_core::image::{Acls, Broker, FoundPartition, Image, TopicRef, TopicSet};
-use kraftd_core::types::Offset;
 use kraftd_core::types::protection::{Sample, Terms, Trial};
+use kraftd_core::types::{NodeId, Offset};
 
 use super::permissions::{
     AclScope, PATTERNS_PER_TRIAL_MAX, TopicAclHasher, build_test_sample, hash_credentials,
@@ -89,7 +89,7 @@ impl AccessDoubts {
         &mut self,
         image: &Image,
         user: Option<&str>,
-        trials: &mut BTreeMap<i32, Trial>,
+        trials: &mut BTreeMap<NodeId, Trial>,
     ) -> bool {
         let mut changes = DoubtChanges::default();
         let credentials_hash = hash_credentials(image, user);
@@ -293,7 +293,7 @@ impl AccessDoubts {
 
     /// Recomputes which credentials and ACLs are unconfirmed, counting only the access tests in
     /// `trials`. This iterates over all topic groups.
-    pub fn reset_to_trials(&mut self, trials: &BTreeMap<i32, Trial>) {
+    pub fn reset_to_trials(&mut self, trials: &BTreeMap<NodeId, Trial>) {
         let unconfirmed_hashes = self
             .all_hashes()
             .filter(|terms| !has_passed(trials, *terms));
@@ -310,7 +310,7 @@ impl AccessDoubts {
     /// for each untested set of ACLs, or `None` for untested credentials.
     pub fn untested_access<'a>(
         &'a self,
-        trials: &'a BTreeMap<i32, Trial>,
+        trials: &'a BTreeMap<NodeId, Trial>,
     ) -> impl Iterator<Item = Option<&'a str>> {
         let unconfirmed_hashes = self
             .unconfirmed_hashes
@@ -320,7 +320,7 @@ impl AccessDoubts {
     }
 }
 
-fn has_passed(trials: &BTreeMap<i32, Trial>, terms: Terms) -> bool {
+fn has_passed(trials: &BTreeMap<NodeId, Trial>, terms: Terms) -> bool {
     trials.values().any(|trial| trial.passed.contains(&terms))
 }
 

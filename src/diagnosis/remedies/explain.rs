@@ -200,7 +200,7 @@ fn nearest_event_text(
     }
 
     let events = partition.replicas().iter().flat_map(|id| {
-        let history = subject.timeline.broker(*id).into_iter();
+        let history = subject.timeline.broker(NodeId(*id)).into_iter();
         history.flat_map(move |history| {
             history
                 .events
@@ -224,7 +224,7 @@ fn nearest_event_text(
         })?;
     Some(format!(
         "broker {id} {}",
-        subject.describe_event(*id, *event)
+        subject.describe_event(NodeId(*id), *event)
     ))
 }
 
@@ -239,7 +239,7 @@ pub(crate) fn would_lead_with_empty_replica(
     partition.leader() < 0
         && partition.replicas().len() > 1
         && is_leader_candidate(partition, id)
-        && subject.is_starting(id)
+        && subject.is_starting(NodeId(id))
         && !subject.image().has_online_replica(partition, id)
 }
 
@@ -308,7 +308,7 @@ fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy>
 
     let sick_diagnoses = subject.quorum().diagnoses();
     let sick_leader = sick_diagnoses
-        .get(&state.leader())
+        .get(&NodeId(state.leader()))
         .filter(|diagnosis| diagnosis.illness.is_grave());
     let out_of_sync_ids = state
         .replicas()
@@ -319,8 +319,8 @@ fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy>
     // unreachable leader. Waiting helps in neither case.
     let mut actions = Vec::from_iter(out_of_sync_ids.map(|&id| {
         match (recovery_action(subject, state, id), sick_leader) {
-            (Action::WaitFor(_), Some(diagnosis)) => Action::Inspect(diagnosis.broker.0),
-            _ if sick_diagnoses.contains_key(&id) => Action::Inspect(id),
+            (Action::WaitFor(_), Some(diagnosis)) => Action::Inspect(diagnosis.broker),
+            _ if sick_diagnoses.contains_key(&NodeId(id)) => Action::Inspect(NodeId(id)),
             (action, _) => action,
         }
     }));
@@ -329,25 +329,23 @@ fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy>
 }
 
 /// The action that brings back the partition's replica on the broker `id`.
-fn recovery_action(subject: &Subject<'_>, partition: Partition<'_>, id: i32) -> Action {
-    if would_lead_with_empty_replica(subject, partition, id) {
+fn recovery_action(subject: &Subject<'_>, partition: Partition<'_>, replica: i32) -> Action {
+    let id = NodeId(replica);
+    if would_lead_with_empty_replica(subject, partition, replica) {
         return Action::StopBroker(id);
     }
-    if subject
-        .quorum()
-        .has_note(NodeId(id), NoteKind::SecondProcess)
-    {
+    if subject.quorum().has_note(id, NoteKind::SecondProcess) {
         return Action::Inspect(id);
     }
 
     let image = subject.image();
-    match ReplicaPhase::of(image, partition, id) {
+    match ReplicaPhase::of(image, partition, replica) {
         ReplicaPhase::Down(_) if subject.is_starting(id) => Action::WaitFor(id),
         ReplicaPhase::Down(_) => subject.action_or_inspection(Action::StartBroker(id)),
         ReplicaPhase::DirectoryOffline => subject.action_or_inspection(Action::RepairDirectory(id)),
         _ if subject
             .facts
-            .is_stuck(image, id, partition.adding().contains(&id)) =>
+            .is_stuck(image, id, partition.adding().contains(&replica)) =>
         {
             Action::Inspect(id)
         }
@@ -397,7 +395,7 @@ fn remedies_for_offline(subject: &Subject<'_>, partition: FoundPartition<'_>) ->
     if is_being_compared(subject, partition) {
         remedies.push(Action::AwaitComparison.into());
     } else if let Some(id) = guess_best_replica(subject, partition, running_ids) {
-        let mut election = Remedy::from(Action::ElectUnclean(name, id));
+        let mut election = Remedy::from(Action::ElectUnclean(name, NodeId(id)));
         if are_running_replicas_new {
             election.may_lose = MayLose::All;
         }
@@ -418,12 +416,14 @@ fn is_replica_lost(subject: &Subject<'_>, partition: FoundPartition<'_>, id: i32
     match ReplicaPhase::of(subject.image(), partition.state, id) {
         // By unregistering the broker, the operator has given it up, unless the broker is seen to
         // be still running.
-        ReplicaPhase::Down(BrokerPhase::Unregistered) => !subject.refutes(Premise::IsDown(id)),
+        ReplicaPhase::Down(BrokerPhase::Unregistered) => {
+            !subject.refutes(Premise::IsDown(NodeId(id)))
+        }
         // A partition with a single replica needs no remedy: the broker recreates that replica
         // empty once its disk is replaced.
         ReplicaPhase::DirectoryOffline => {
             partition.state.replicas().len() > 1
-                && subject.facts.nearly_full_disk(id).is_none()
+                && subject.facts.nearly_full_disk(NodeId(id)).is_none()
                 && has_lasting_directory_failure(subject, partition, id)
         }
         _ => false,
@@ -446,7 +446,7 @@ fn has_lasting_directory_failure(
     // Count from the broker's last event if that is later. After a long stop, the partition has
     // long been offline, but the broker may only just have restarted without its volume.
     let last_event = timeline
-        .broker(id)
+        .broker(NodeId(id))
         .and_then(|history| history.events.back());
     let since = last_event.map_or(offline_since.time, |(time, _)| {
         offline_since.time.max(*time)
@@ -461,7 +461,7 @@ fn has_shut_down_cleanly(subject: &Subject<'_>, partition: Partition<'_>, id: i3
     let rules = subject.election_rules();
     match ReplicaPhase::of(rules.image, partition, id) {
         ReplicaPhase::Down(BrokerPhase::ShutDown) => true,
-        _ => subject.is_starting(id) && partition.elr().contains(&id),
+        _ => subject.is_starting(NodeId(id)) && partition.elr().contains(&id),
     }
 }
 
@@ -484,7 +484,7 @@ fn replacement_brokers(
         subject
             .counts
             .brokers
-            .get(&broker.id.0)
+            .get(&broker.id)
             .map(BrokerLoad::replica_count)
     });
     let rotation = index.checked_rem(usable_brokers.len())?;

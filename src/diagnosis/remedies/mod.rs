@@ -61,26 +61,26 @@ impl MayLose {
 /// A limit for the replication of some topics on some brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerThrottle {
-    brokers: BTreeSet<i32>,
+    brokers: BTreeSet<NodeId>,
     topics: BTreeSet<Arc<str>>,
     /// In bytes per second.
     rate: u64,
 }
 
-/// Something that an operator can do. A plain `i32` in a variant is a broker id.
+/// Something that an operator can do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    StartBroker(i32),
+    StartBroker(NodeId),
     /// Stop this broker. Either it is sick, or it is starting without one of its log directories
     /// and would become the leader with an empty replica.
-    StopBroker(i32),
-    RepairDirectory(i32),
+    StopBroker(NodeId),
+    RepairDirectory(NodeId),
     /// Wait until the broker has caught up.
-    WaitFor(i32),
+    WaitFor(NodeId),
     /// Check the broker's log, disk and connections, because the metadata does not show the cause.
-    Inspect(i32),
+    Inspect(NodeId),
     /// Move all replicas off a broker that will not return.
-    Drain(i32),
+    Drain(NodeId),
     /// Give up the messages of an offline partition, and recreate the partition empty on these
     /// brokers.
     Abandon(PartitionName, Vec<i32>),
@@ -89,7 +89,7 @@ pub enum Action {
     /// Wait until the controller has compared the replicas' logs and has elected a leader.
     AwaitComparison,
     /// Elect the replica with the best log. The metadata suggests that it is on this broker.
-    ElectUnclean(PartitionName, i32),
+    ElectUnclean(PartitionName, NodeId),
     ElectPreferred,
     /// Cancel the reassignments of these partitions, each given with its present replicas.
     CancelReassignments(Vec<(PartitionName, Vec<i32>)>),
@@ -116,7 +116,7 @@ pub enum Action {
     SetQuota(QuotaEntity, String, Option<String>),
     AddAcl(Acl),
     RemoveAcl(Acl),
-    UnregisterBroker(i32),
+    UnregisterBroker(NodeId),
     UpgradeFeature(&'static str, i16),
     /// Restart every voter with `--keep-history`, to choose one of two conflicting metadata logs.
     KeepHistory(Choice),
@@ -174,12 +174,13 @@ impl Action {
         let mut brokers = BTreeSet::new();
         let mut topics = BTreeSet::new();
         for (partition, targets) in reassignments {
-            brokers.extend(partition.state.replicas().iter().chain(targets));
+            let replicas = partition.state.replicas().iter().chain(targets);
+            brokers.extend(replicas.copied().map(NodeId));
             topics.insert(partition.topic.shared_name());
         }
 
         let involved_count = brokers.len();
-        brokers.retain(|id| is_running(*id));
+        brokers.retain(|id| is_running(id.0));
         (brokers.len() < involved_count).then_some(Self::ThrottleBrokers(BrokerThrottle {
             brokers,
             topics,
@@ -207,7 +208,7 @@ impl From<Action> for Remedy {
 impl Remedy {
     /// The remedy to stop a sick broker. It can lose the last messages, because those written with
     /// `acks=1` may exist only on that broker.
-    pub(super) fn stop_sick_broker(id: i32) -> Self {
+    pub(super) fn stop_sick_broker(id: NodeId) -> Self {
         Self {
             may_lose: MayLose::LastMessages,
             ..Action::StopBroker(id).into()

@@ -14,11 +14,11 @@ use crate::facts::subject::Subject;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Premise {
     /// No process of the broker runs.
-    IsDown(i32),
+    IsDown(NodeId),
     /// The broker's lagging replicas are catching up.
-    IsCatchingUp(i32),
+    IsCatchingUp(NodeId),
     /// The broker has a log directory that has failed.
-    HasFailedDisk(i32),
+    HasFailedDisk(NodeId),
 }
 
 impl Action {
@@ -61,9 +61,7 @@ impl Subject<'_> {
                 // No directory has failed if the broker describes exactly as many log directories
                 // as the metadata lists. A description from before a failure would have one
                 // directory more than the metadata.
-                let registered_dir_count = image
-                    .broker(NodeId(id))
-                    .map(|broker| broker.directories.len());
+                let registered_dir_count = image.broker(id).map(|broker| broker.directories.len());
                 let described_dir_count = facts
                     .brokers
                     .get(&id)
@@ -73,7 +71,7 @@ impl Subject<'_> {
                 // back.
                 described_dir_count.is_some()
                     && described_dir_count == registered_dir_count
-                    && !self.quorum().has_note(NodeId(id), NoteKind::NewDisk)
+                    && !self.quorum().has_note(id, NoteKind::NewDisk)
             }
         }
     }
@@ -91,19 +89,19 @@ impl Subject<'_> {
 
     /// Whether a process with this broker id is still sending requests to the controllers: it
     /// fetches metadata, or its registration is being refused.
-    pub(crate) fn has_process(&self, id: i32) -> bool {
+    pub(crate) fn has_process(&self, id: NodeId) -> bool {
         // A broker that has just exited can still have a recent fetch time, because the leader
         // updates that time when it answers the broker's last waiting fetch. So trust the fetch
         // time only if the broker's last change of state was well before now.
         let last_event = self.timeline.last_state_event(id);
         let is_last_event_old =
             last_event.is_some_and(|(time, _)| age_ms(time, self.now) > 3 * STOP_EVIDENCE_MS);
-        let fetch_age_ms = self.quorum().fetch_ages_ms.get(&NodeId(id));
+        let fetch_age_ms = self.quorum().fetch_ages_ms.get(&id);
         if is_last_event_old && fetch_age_ms.is_some_and(|age_ms| *age_ms <= STOP_EVIDENCE_MS) {
             return true;
         }
 
         let mut refusals = self.facts.refusals();
-        refusals.any(|refusal| refusal.goes_on && refusal.excluded_node() == Some(NodeId(id)))
+        refusals.any(|refusal| refusal.goes_on && refusal.excluded_node() == Some(id))
     }
 }

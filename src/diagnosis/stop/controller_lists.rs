@@ -30,16 +30,16 @@ enum ListOutlook {
 }
 
 /// Whether one of the `nodes` is a voter that runs. To stop a dead or hung voter changes nothing.
-fn stops_running_voter(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> bool {
+fn stops_running_voter(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> bool {
     evidence.quorum().voters.iter().any(|voter| {
-        nodes.contains(&voter.key.id.0) && voter.contact(STOP_EVIDENCE_MS) != Contact::NotFetching
+        nodes.contains(&voter.key.id) && voter.contact(STOP_EVIDENCE_MS) != Contact::NotFetching
     })
 }
 
 /// The voters at which a broker can look for the next leader.
-fn available_voters(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> BTreeSet<NodeId> {
+fn available_voters(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let quorum = evidence.quorum();
-    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id.0));
+    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id));
 
     // Without a majority, there is no leader to find until the stopped voters are back.
     if staying_voters.clone().count() < majority(quorum.voters.len()) {
@@ -81,7 +81,7 @@ fn outlook(list: &ControllerList<'_>, available_voters: &BTreeSet<NodeId>) -> Li
 /// stay, because a broker must be able to stop for the correction of its list.
 fn affected_lists<'a>(
     evidence: Evidence<'a>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
 ) -> Vec<(ListOutlook, ControllerList<'a>)> {
     let stops_voter = stops_running_voter(evidence, nodes);
     let available_voters = available_voters(evidence, nodes);
@@ -92,7 +92,7 @@ fn affected_lists<'a>(
 
         // A removed voter names the leader for as long as it runs, so a broker may depend on it.
         let stops_listed_non_voter =
-            list.has(|to| matches!(to, Destination::NonVoter(id) if nodes.contains(&id.0)));
+            list.has(|to| matches!(to, Destination::NonVoter(id) if nodes.contains(&id)));
         if !list.brokers.is_empty() && (stops_voter || stops_listed_non_voter) {
             affected.push((outlook(&list, &available_voters), list));
         }
@@ -103,7 +103,7 @@ fn affected_lists<'a>(
 
 /// Answers no if a broker that stays would have no address of a voter, and "unknown" if that is
 /// likely but not proven.
-pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<Objection> {
+pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> Option<Objection> {
     let lists = affected_lists(evidence, nodes);
     let (outlook, list) = lists.first()?;
     let (reply, consequence) = match outlook {
@@ -125,7 +125,7 @@ pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option
 
     // In a rolling restart, the list may lead to the voter that was restarted last.
     let quorum = evidence.quorum();
-    let is_awaited = |id: &NodeId| !nodes.contains(&id.0) && !quorum.is_reliable_voter(*id);
+    let is_awaited = |id: &NodeId| !nodes.contains(&id) && !quorum.is_reliable_voter(*id);
     let awaited_voters = Vec::from_iter(quorum.voter_ids().filter(is_awaited));
     if !awaited_voters.is_empty() {
         let names = noun_with_names("voter", &awaited_voters);
@@ -148,7 +148,7 @@ pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option
 
 /// The lines to add to a yes: which lists were not checked, and which broker needs a new list
 /// before its next start.
-pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<String> {
+pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> Vec<String> {
     let Evidence { facts, image, .. } = evidence;
     let mut lines = Vec::new();
 
@@ -160,7 +160,7 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
         for (id, broker) in &facts.brokers {
             let gap = broker.settings.gap();
             let has_failed_query = gap.is_some_and(|why| *why != Reason::NotAsked);
-            if has_failed_query && image.is_active(*id) && !nodes.contains(id) {
+            if has_failed_query && image.is_active(id.0) && !nodes.contains(id) {
                 unchecked_brokers.insert(*id);
             }
         }

@@ -14,11 +14,10 @@ use crate::facts::credentials::{CredentialFault, OutdatedCredential, VoterCreden
 use crate::wording::noun_with_names;
 
 /// The voters of which one becomes the leader because of the stop. Empty if the leader stays.
-fn next_leaders(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> BTreeSet<NodeId> {
+fn next_leaders(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let quorum = evidence.quorum();
-    let staying_voters =
-        BTreeSet::from_iter(quorum.voter_ids().filter(|id| !nodes.contains(&id.0)));
-    let stops_leader = quorum.leader.is_some_and(|id| nodes.contains(&id.0));
+    let staying_voters = BTreeSet::from_iter(quorum.voter_ids().filter(|id| !nodes.contains(&id)));
+    let stops_leader = quorum.leader.is_some_and(|id| nodes.contains(&id));
 
     // Without a majority, the election waits until the stopped voters are back.
     if staying_voters.len() < majority(quorum.voters.len()) {
@@ -31,7 +30,7 @@ fn next_leaders(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> BTreeSet<NodeI
 }
 
 /// The objections to a change of the leader, each no before any "unknown".
-pub(super) fn objections(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Objection> {
+pub(super) fn objections(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> Vec<Objection> {
     let next_leaders = next_leaders(evidence, nodes);
     if next_leaders.is_empty() {
         return Vec::new();
@@ -56,7 +55,7 @@ pub(super) fn objections(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<O
     };
 
     let mut staying = credentials.outdated();
-    staying.retain(|outdated| !nodes.contains(&outdated.node.0));
+    staying.retain(|outdated| !nodes.contains(&outdated.node));
 
     let mut objections = Vec::new();
     let mut lost_voters = BTreeSet::new();
@@ -120,7 +119,7 @@ fn objection<'a>(
 }
 
 /// The line to add to a yes if a possible next leader has an unknown truststore.
-pub(super) fn warning(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Option<String> {
+pub(super) fn warning(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> Option<String> {
     let mut unchecked_voters = next_leaders(evidence, nodes);
     if unchecked_voters.is_empty() {
         return None;

@@ -22,8 +22,8 @@ const ASK_ADVICE: &str = "Run `kraftd can-stop` with --bootstrap-server, and wit
 /// replica of an offline partition. `fetching_brokers` know that they are fenced.
 pub(super) fn possible_servers<'a>(
     evidence: Evidence<'a>,
-    nodes: &BTreeSet<i32>,
-    fetching_brokers: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
+    fetching_brokers: &BTreeSet<NodeId>,
 ) -> Vec<&'a Broker> {
     let image = evidence.image;
     let has_offline_partition = |id: NodeId| {
@@ -34,7 +34,7 @@ pub(super) fn possible_servers<'a>(
     // The controller keeps a hung broker fenced, and its stop is the fix.
     let brokers = nodes.difference(fetching_brokers);
     brokers
-        .filter_map(|id| image.broker(NodeId(*id)))
+        .filter_map(|id| image.broker(*id))
         .filter(|broker| BrokerPhase::of(Some(broker)) == BrokerPhase::Fenced)
         .filter(|broker| !evidence.quorum().has_note(broker.id, NoteKind::Sick))
         .filter(|broker| has_offline_partition(broker.id))
@@ -44,7 +44,7 @@ pub(super) fn possible_servers<'a>(
 /// Answers no if another quorum serves one of `nodes`. This quorum cannot judge such a stop.
 pub(super) fn other_quorum_objection(
     evidence: Evidence<'_>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
 ) -> Option<Objection> {
     let mut ids = nodes.iter();
     let id = ids.find(|id| evidence.facts.is_served_by_other_quorum(**id))?;
@@ -55,7 +55,7 @@ pub(super) fn other_quorum_objection(
 /// Answers no if one of `brokers` says that it serves an offline partition.
 pub(super) fn service_objection(evidence: Evidence<'_>, brokers: &[&Broker]) -> Option<Objection> {
     brokers.iter().find_map(|broker| {
-        let id = broker.id.0;
+        let id = broker.id;
         let role = evidence.facts.describe_service(id)?;
         let reason = format!(
             "Broker {id} is fenced, but may still serve clients: its own Metadata response names \
@@ -72,7 +72,7 @@ pub(super) fn unknown_service_objection(
 ) -> Option<Objection> {
     let facts = evidence.facts;
     brokers.iter().find_map(|broker| {
-        let id = broker.id.0;
+        let id = broker.id;
         let why = match facts.brokers.get(&id) {
             Some(measured) => measured.service.gap()?,
             None => &Reason::NotAsked,

@@ -15,11 +15,11 @@ use crate::facts::source::NamedSource;
 /// shown a reason against the stop.
 pub(super) fn failed_source_objection(
     evidence: Evidence<'_>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
 ) -> Option<Objection> {
     // At the end of a whole shutdown, no broker responds, and none has a say about the controllers.
     let mut brokers = evidence.image.brokers().values();
-    let follows_all_brokers = brokers.all(|broker| broker.fenced && !nodes.contains(&broker.id.0));
+    let follows_all_brokers = brokers.all(|broker| broker.fenced && !nodes.contains(&broker.id));
 
     let source = &evidence.facts.source;
     let (named, failure) = source.failed_sources.iter().find(|(named, failure)| {
@@ -37,13 +37,13 @@ pub(super) fn failed_source_objection(
 /// value of that config.
 pub(super) fn incomplete_metadata_objection(
     evidence: Evidence<'_>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
     has_min_isr: bool,
 ) -> Option<Objection> {
     let broker_view = evidence.facts.source.broker_view()?;
 
     // A node that is only a controller has no replicas, so the topics do not matter for it.
-    let is_broker = |id: &&i32| evidence.image.broker(NodeId(**id)).is_some();
+    let is_broker = |id: &&NodeId| evidence.image.broker(**id).is_some();
     let brokers = Vec::from_iter(nodes.iter().filter(is_broker));
     if brokers.is_empty() {
         return None;
@@ -68,7 +68,7 @@ pub(super) fn incomplete_metadata_objection(
 }
 
 /// The active brokers outside `nodes` that have not answered the query for their log directories.
-pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<i32> {
+pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let Some(broker_view) = evidence.facts.source.broker_view() else {
         return Vec::new();
     };
@@ -78,7 +78,7 @@ pub(super) fn unanswered_brokers(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) 
         .iter()
         .filter(|(_, hidden_count)| hidden_count.gap().is_some())
         .map(|(id, _)| *id)
-        .filter(|id| evidence.image.is_active(*id) && !nodes.contains(id))
+        .filter(|id| evidence.image.is_active(id.0) && !nodes.contains(id))
         .collect()
 }
 

@@ -91,11 +91,11 @@ pub struct Answer {
     /// The offset in the metadata log on which the answer is based. `None` with broker access only.
     offset: Option<Offset>,
     /// The ids of the nodes that are to stop.
-    nodes: BTreeSet<i32>,
+    nodes: BTreeSet<NodeId>,
     /// The other brokers that count as down, although they are not fenced.
-    silent_brokers: BTreeSet<i32>,
+    silent_brokers: BTreeSet<NodeId>,
     /// The brokers and voters that must return or catch up before the stop.
-    awaited_nodes: BTreeSet<i32>,
+    awaited_nodes: BTreeSet<NodeId>,
     /// The fenced brokers that are to stop, and that may still serve an offline partition.
     pub possible_servers: BTreeSet<NodeId>,
     forecast: Forecast,
@@ -124,7 +124,7 @@ impl Question<'_> {
 
     /// Answers whether `nodes`, which all exist, can stop. If there are objections, the first
     /// objection decides whether the reply is "no" or "unknown".
-    fn answer_for(&self, nodes: BTreeSet<i32>, evidence: Evidence<'_>) -> Answer {
+    fn answer_for(&self, nodes: BTreeSet<NodeId>, evidence: Evidence<'_>) -> Answer {
         let image = evidence.image;
         let quorum = evidence.quorum();
         let min_isr = evidence.facts.static_min_isr(image, self.min_isr);
@@ -140,7 +140,7 @@ impl Question<'_> {
         let (silent_brokers, mut unseen_brokers) = silent_and_unseen_brokers(image, quorum, &nodes);
         unseen_brokers.extend(limits::unanswered_brokers(evidence, &nodes));
         let starting_ids = starting_brokers(evidence);
-        let forecast_without = |down_brokers: &BTreeSet<i32>, list_limit| {
+        let forecast_without = |down_brokers: &BTreeSet<NodeId>, list_limit| {
             let states = BrokerStates {
                 silent: down_brokers,
                 starting: &starting_ids,
@@ -208,7 +208,7 @@ impl Question<'_> {
             }
         }
 
-        let is_stuck = |id: &i32| evidence.facts.is_stuck(image, *id, false);
+        let is_stuck = |id: &NodeId| evidence.facts.is_stuck(image, *id, false);
         let has_metadata_log = evidence.facts.source.broker_view().is_none();
         let mut answer = Answer {
             reply: objections.first().map_or(Reply::Yes, |first| first.reply),
@@ -238,9 +238,9 @@ impl Question<'_> {
     fn reasons_for_no(
         &self,
         evidence: Evidence<'_>,
-        nodes: &BTreeSet<i32>,
+        nodes: &BTreeSet<NodeId>,
         forecast: &Forecast,
-    ) -> (Vec<Objection>, BTreeSet<i32>) {
+    ) -> (Vec<Objection>, BTreeSet<NodeId>) {
         let quorum = evidence.quorum();
         let mut objections = Vec::from_iter(text::second_process_objection(evidence, nodes));
         let mut awaited_nodes = BTreeSet::new();
@@ -268,7 +268,7 @@ impl Question<'_> {
         &self,
         evidence: Evidence<'_>,
         answer: &Answer,
-        starting_ids: &BTreeSet<i32>,
+        starting_ids: &BTreeSet<NodeId>,
     ) -> Vec<String> {
         let mut lines = text::approval_lines(evidence, &answer.nodes, &answer.forecast, self);
         lines.extend(text::still_starting_warning(
@@ -282,7 +282,7 @@ impl Question<'_> {
     }
 
     /// The ids of the nodes in the question, or an error if a node or the rack does not exist.
-    fn node_ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<i32>, Failure> {
+    fn node_ids(&self, evidence: Evidence<'_>) -> Result<BTreeSet<NodeId>, Failure> {
         let image = evidence.image;
         let not_found = |message: &str| Err(FailureKind::NotFound.with(message));
 
@@ -303,7 +303,7 @@ impl Question<'_> {
                 }
 
                 let rack_brokers = brokers.filter(|broker| broker.rack.as_deref() == Some(name));
-                Ok(rack_brokers.map(|broker| broker.id.0).collect())
+                Ok(rack_brokers.map(|broker| broker.id).collect())
             }
             Nodes::Ids(ids) => {
                 let is_known = |id: NodeId| {
@@ -314,7 +314,7 @@ impl Question<'_> {
                             .partitions()
                             .any(|partition| partition.state.replicas().contains(&id.0))
                 };
-                match ids.iter().find(|id| !is_known(NodeId(**id))) {
+                match ids.iter().find(|id| !is_known(**id)) {
                     Some(id) => {
                         not_found(&format!("The cluster has no broker or controller {id}."))
                     }
@@ -331,9 +331,9 @@ impl Question<'_> {
 /// objection. An empty group is left out.
 fn suspect_broker_groups(
     evidence: Evidence<'_>,
-    unseen_brokers: BTreeSet<i32>,
-    nodes: &BTreeSet<i32>,
-) -> impl Iterator<Item = (BTreeSet<i32>, SuspicionWording)> + use<> {
+    unseen_brokers: BTreeSet<NodeId>,
+    nodes: &BTreeSet<NodeId>,
+) -> impl Iterator<Item = (BTreeSet<NodeId>, SuspicionWording)> + use<> {
     let suspects = evidence.facts.suspected_brokers.value();
     let stalled_followers = suspects
         .map(|suspects| &suspects.brokers - nodes)
@@ -350,7 +350,7 @@ fn suspect_broker_groups(
 }
 
 /// The brokers that are starting: they are still fenced, but already fetch metadata.
-fn starting_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
+fn starting_brokers(evidence: Evidence<'_>) -> BTreeSet<NodeId> {
     let quorum = evidence.quorum();
     let is_fetching = |id: NodeId| {
         let fetch_age_ms = quorum.fetch_ages_ms.get(&id);
@@ -364,7 +364,6 @@ fn starting_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
         .filter(|broker| BrokerPhase::of(Some(broker)) == BrokerPhase::Fenced)
         .map(|broker| broker.id)
         .filter(|id| is_fetching(*id) && !quorum.has_note(*id, NoteKind::Sick))
-        .map(|id| id.0)
         .collect()
 }
 
@@ -398,7 +397,7 @@ impl Answer {
 
     /// Whether one of the nodes that are to stop is a voter.
     pub fn stops_voter(&self, quorum: &QuorumView) -> bool {
-        quorum.voter_ids().any(|id| self.nodes.contains(&id.0))
+        quorum.voter_ids().any(|id| self.nodes.contains(&id))
     }
 
     /// Whether the answer depends on brokers that must return or catch up.
@@ -409,8 +408,7 @@ impl Answer {
     /// Whether the answer or its advice depends on what a fenced broker is doing.
     pub fn involves_fenced_broker(&self, image: &Image) -> bool {
         let mut awaited_brokers = self.forecast.awaited_brokers.iter();
-        let is_fenced =
-            |id: &i32| BrokerPhase::of(image.broker(NodeId(*id))) == BrokerPhase::Fenced;
+        let is_fenced = |id: &NodeId| BrokerPhase::of(image.broker(*id)) == BrokerPhase::Fenced;
         !self.possible_servers.is_empty() || awaited_brokers.any(is_fenced)
     }
 

@@ -1,7 +1,7 @@
 //! The input of `can-stop`, and its reply: yes, no or unknown.
 
 use kraftd_core::image::Image;
-use kraftd_core::types::{Offset, Timestamp};
+use kraftd_core::types::{NodeId, Offset, Timestamp};
 
 use crate::facts::cluster::ClusterFacts;
 use crate::facts::counts::Counts;
@@ -28,7 +28,7 @@ impl Reply {
 /// The nodes that are to stop, selected by id or by rack.
 #[derive(Clone, Copy, Debug)]
 pub enum Nodes<'a> {
-    Ids(&'a [i32]),
+    Ids(&'a [NodeId]),
     /// All brokers in the rack with this name.
     Rack(&'a str),
 }

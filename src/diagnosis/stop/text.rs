@@ -132,13 +132,13 @@ pub(super) fn partitions_objection(
 }
 
 /// Says why the stop has to wait for the broker `id`, and what the operator can do about it.
-fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
+fn advice_for_awaited_broker(evidence: Evidence<'_>, id: NodeId) -> String {
     // A follower cannot catch up while its leader is unreachable. Then the leader needs the repair.
     let mut diagnoses = evidence.quorum().diagnoses().into_values();
     let unreachable_leader = diagnoses.find(|diagnosis| {
-        diagnosis.illness == SickReason::Unreachable && diagnosis.peers.contains(&NodeId(id))
+        diagnosis.illness == SickReason::Unreachable && diagnosis.peers.contains(&id)
     });
-    let culprit_id = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker.0);
+    let culprit_id = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker);
     if evidence
         .quorum()
         .sick_broker_ids(evidence.image)
@@ -149,13 +149,13 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
         );
     }
 
-    match BrokerPhase::of(evidence.image.broker(NodeId(id))) {
+    match BrokerPhase::of(evidence.image.broker(id)) {
         BrokerPhase::Unregistered => {
             return format!(
                 "Start broker {id}, which is not registered, or reassign its replicas."
             );
         }
-        BrokerPhase::Active if evidence.quorum().has_note(NodeId(id), NoteKind::Delayed) => {
+        BrokerPhase::Active if evidence.quorum().has_note(id, NoteKind::Delayed) => {
             return format!("Wait until broker {id}, whose shutdown is held back, has restarted.");
         }
         BrokerPhase::Active => {}
@@ -173,17 +173,17 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
 
     // The broker is active, so its replicas are offline, lag behind, or only look in sync.
     let partitions = || {
-        let partitions = evidence.image.partitions_with_replica(NodeId(id));
+        let partitions = evidence.image.partitions_with_replica(id);
         partitions.map(|partition| partition.state)
     };
-    if partitions().any(|partition| !evidence.image.has_online_replica(partition, id)) {
+    if partitions().any(|partition| !evidence.image.has_online_replica(partition, id.0)) {
         return format!("Repair the offline log directory of broker {id}; see `kraftd status`.");
     }
 
     let mut in_sync_count = 0;
     let mut partition_count = 0;
     for partition in partitions() {
-        in_sync_count += usize::from(partition.isr().contains(&id));
+        in_sync_count += usize::from(partition.isr().contains(&id.0));
         partition_count += 1;
     }
     if in_sync_count == partition_count {
@@ -219,11 +219,11 @@ fn advice_for_awaited_broker(evidence: Evidence<'_>, id: i32) -> String {
 /// have the broker's real data.
 pub(super) fn second_process_objection(
     evidence: Evidence<'_>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
 ) -> Option<Objection> {
     let notes = evidence.quorum().broker_notes.iter();
     let note = notes
-        .filter(|note| note.kind() == NoteKind::SecondProcess && nodes.contains(&note.broker.0))
+        .filter(|note| note.kind() == NoteKind::SecondProcess && nodes.contains(&note.broker))
         .find(|note| !second_process::refused_process_may_have_data(evidence.quorum(), note))?;
     let finding = second_process::finding(evidence.image, note);
     Some(Objection::no(vec![
@@ -235,7 +235,7 @@ pub(super) fn second_process_objection(
 /// Answers no if nodes that are to leave permanently still have replicas.
 pub(super) fn remaining_replicas_objection(
     forecast: &Forecast,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
 ) -> Option<Objection> {
     if forecast.replica_count == 0 {
         return None;
@@ -267,25 +267,25 @@ pub(super) fn remaining_replicas_objection(
     Some(Objection::no(lines))
 }
 
-fn voters_among(quorum: &QuorumView, nodes: &BTreeSet<i32>) -> BTreeSet<i32> {
-    nodes & &quorum.voter_ids().map(|id| id.0).collect()
+fn voters_among(quorum: &QuorumView, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    nodes & &quorum.voter_ids().collect()
 }
 
 /// Answers no if the quorum's leader stops, and a broker that stays does not list a voter that
 /// could take over. That broker would be fenced, because it could not send heartbeats.
 pub(super) fn voter_list_objection(
     evidence: Evidence<'_>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
 ) -> Option<Objection> {
     let quorum = evidence.quorum();
-    if !nodes.contains(&quorum.leader?.0) {
+    if !nodes.contains(&quorum.leader?) {
         return None;
     }
 
     let mut brokers = evidence.facts.broker_settings(evidence.image);
     let cuts_off_broker = brokers.any(|(id, settings)| {
         let missing = voter_lists::missing_voters(quorum, settings);
-        !nodes.contains(&id) && missing.iter().any(|voter| !nodes.contains(&voter.0))
+        !nodes.contains(&id) && missing.iter().any(|voter| !nodes.contains(&voter))
     });
     if !cuts_off_broker {
         return None;
@@ -305,7 +305,7 @@ pub(super) fn voter_list_objection(
 /// Answers no if a node that is to leave permanently is still a voter.
 pub(super) fn remaining_voters_objection(
     evidence: Evidence<'_>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
 ) -> Option<Objection> {
     let leaving_voters = voters_among(evidence.quorum(), nodes);
     if leaving_voters.is_empty() {
@@ -324,7 +324,7 @@ pub(super) fn remaining_voters_objection(
 
     // A combined node that has become only a controller stays registered as a broker.
     let image = evidence.image;
-    for id in leaving_voters.into_iter().map(NodeId) {
+    for id in leaving_voters {
         let is_fenced = image.broker(id).is_some_and(|broker| broker.fenced);
         if is_fenced && image.partitions_with_replica(id).next().is_none() {
             lines.push(format!(
@@ -340,14 +340,14 @@ pub(super) fn remaining_voters_objection(
 /// majority. If it objects, it also returns the voters to wait for.
 pub(super) fn quorum_objection(
     quorum: &QuorumView,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
     allows_unavoidable: bool,
-) -> (Option<Objection>, BTreeSet<i32>) {
-    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id.0));
+) -> (Option<Objection>, BTreeSet<NodeId>) {
+    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id));
     let unready_voters = staying_voters
         .clone()
         .filter(|id| !quorum.is_reliable_voter(*id));
-    let unready_voters = BTreeSet::from_iter(unready_voters.map(|id| id.0));
+    let unready_voters = BTreeSet::from_iter(unready_voters);
     let voter_count = quorum.voters.len();
     let staying_count = staying_voters.count();
     let needed_count = majority(voter_count);
@@ -421,7 +421,7 @@ pub(super) const FILLING_WORDING: SuspicionWording = SuspicionWording {
 };
 
 /// The brokers that a full disk is about to stop.
-pub(super) fn filling_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
+pub(super) fn filling_brokers(evidence: Evidence<'_>) -> BTreeSet<NodeId> {
     evidence.with_subject(|subject| {
         let is_imminent = |finding: &Finding| {
             finding.check == Check::DiskFilling && finding.severity == Severity::Critical
@@ -435,7 +435,7 @@ pub(super) fn filling_brokers(evidence: Evidence<'_>) -> BTreeSet<i32> {
 /// may have failed. `worst_case` is the forecast in which those brokers are down.
 pub(super) fn suspect_brokers_objection(
     worst_case: &Forecast,
-    suspect_brokers: &BTreeSet<i32>,
+    suspect_brokers: &BTreeSet<NodeId>,
     SuspicionWording { symptom, advice }: SuspicionWording,
 ) -> Option<Objection> {
     let needed_brokers = Vec::from_iter(&worst_case.awaited_brokers & suspect_brokers);
@@ -447,7 +447,7 @@ pub(super) fn suspect_brokers_objection(
 /// about it.
 pub(super) fn approval_lines(
     evidence: Evidence<'_>,
-    nodes: &BTreeSet<i32>,
+    nodes: &BTreeSet<NodeId>,
     forecast: &Forecast,
     question: &Question<'_>,
 ) -> Vec<String> {
@@ -485,7 +485,7 @@ pub(super) fn approval_lines(
     let sick_diagnoses =
         diagnoses.filter(|diagnosis| !evidence.facts.may_be_saturated(evidence.image, diagnosis));
     for diagnosis in sick_diagnoses {
-        if diagnosis.illness.is_grave() && nodes.contains(&diagnosis.broker.0) {
+        if diagnosis.illness.is_grave() && nodes.contains(&diagnosis.broker) {
             lines.push(sick_broker_line(&diagnosis));
         }
     }
@@ -493,7 +493,7 @@ pub(super) fn approval_lines(
     lines.extend(outcome_lines(forecast, question.lists_all).flatten());
     lines.extend(forecast.election_advice());
     if let Some(id) = quorum.leader
-        && nodes.contains(&id.0)
+        && nodes.contains(&id)
         && !loses_quorum
     {
         lines.push(format!(
@@ -524,7 +524,7 @@ fn sick_broker_line(diagnosis: &SickBroker) -> String {
 
 /// Warns of what else can fail while `nodes` are down. These risks are too distant to change the
 /// reply, and a restart is often their fix, as for a certificate that expires.
-pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<String> {
+pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> Vec<String> {
     let is_risk_of_other_node = |finding: &Finding| {
         let mut ids = finding.brokers.iter().chain(&finding.controller);
         finding.is_problem() && ids.any(|id| !nodes.contains(id))
@@ -548,7 +548,7 @@ pub(super) fn warnings(evidence: Evidence<'_>, nodes: &BTreeSet<i32>) -> Vec<Str
 }
 
 /// Warns that the brokers `ids`, which are to stop, have not finished starting.
-pub(super) fn still_starting_warning(ids: &BTreeSet<i32>) -> Option<String> {
+pub(super) fn still_starting_warning(ids: &BTreeSet<NodeId>) -> Option<String> {
     let brokers = brokers_have(&Vec::from_iter(ids.iter().copied()));
     (!ids.is_empty()).then(|| {
         format!("{brokers} not finished starting: after a stop now, log recovery may start over.")
@@ -558,10 +558,10 @@ pub(super) fn still_starting_warning(ids: &BTreeSet<i32>) -> Option<String> {
 /// Says whether a cluster without problems would survive the failure of any one broker or rack.
 pub fn fault_tolerance_sentence(subject: &Subject<'_>) -> String {
     let brokers = subject.image().brokers().values();
-    let mut brokers_by_rack: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
+    let mut brokers_by_rack: BTreeMap<&str, BTreeSet<NodeId>> = BTreeMap::new();
     for broker in brokers.clone() {
         if let Some(rack) = &broker.rack {
-            brokers_by_rack.entry(rack).or_default().insert(broker.id.0);
+            brokers_by_rack.entry(rack).or_default().insert(broker.id);
         }
     }
 
@@ -570,16 +570,12 @@ pub fn fault_tolerance_sentence(subject: &Subject<'_>) -> String {
         brokers_by_rack.clear();
     }
 
-    let broker_failures = brokers.map(|broker| {
-        (
-            format!("broker {}", broker.id),
-            BTreeSet::from([broker.id.0]),
-        )
-    });
+    let broker_failures =
+        brokers.map(|broker| (format!("broker {}", broker.id), BTreeSet::from([broker.id])));
     let rack_failures = brokers_by_rack
         .into_iter()
         .map(|(name, ids)| (format!("rack {name}"), ids));
-    let breaks_quorum = |ids: &BTreeSet<i32>| {
+    let breaks_quorum = |ids: &BTreeSet<NodeId>| {
         let (objection, _) = quorum_objection(subject.quorum(), ids, false);
         objection.is_some()
     };

@@ -10,7 +10,7 @@ use crate::facts::quorum::QuorumView;
 /// Divides the nodes into waves for a rolling restart. A wave has at most `max_size` nodes, at most
 /// one replica of each partition, and at most one voter. The wave with the quorum's leader comes
 /// last. Fenced brokers are left out unless they are voters.
-pub fn restart_waves(image: &Image, quorum: &QuorumView, max_size: usize) -> Vec<Vec<i32>> {
+pub fn restart_waves(image: &Image, quorum: &QuorumView, max_size: usize) -> Vec<Vec<NodeId>> {
     let brokers = image.brokers().values().filter(|broker| !broker.fenced);
     let voters = Vec::from_iter(quorum.voter_ids().map(|id| id.0));
     let ids = BTreeSet::from_iter(
@@ -62,6 +62,6 @@ pub fn restart_waves(image: &Image, quorum: &QuorumView, max_size: usize) -> Vec
 
     let is_leader = |node: &usize| Some(NodeId(ids[*node])) == quorum.leader;
     waves.sort_by_key(|wave| wave.iter().any(is_leader));
-    let to_ids = |wave: Vec<usize>| wave.into_iter().map(|node| ids[node]).collect();
+    let to_ids = |wave: Vec<usize>| wave.into_iter().map(|node| NodeId(ids[node])).collect();
     waves.into_iter().map(to_ids).collect()
 }

@@ -117,7 +117,10 @@ fn unclean_election_counts_the_config_of_the_active_controller() {
     let named = |cluster: &Cluster| cluster.finding("unclean-election").topics.join(" ");
 
     let enabled = [(UNCLEAN_ELECTION_CONFIG.to_owned(), "true".to_owned())];
-    cluster.facts.controller_settings.insert(9, enabled.into());
+    cluster
+        .facts
+        .controller_settings
+        .insert(NodeId(9), enabled.into());
     cluster.facts.quorum.leader = Some(NodeId(8));
     assert_eq!(named(&cluster), "allows");
     cluster.facts.quorum.leader = Some(NodeId(9));
@@ -164,7 +167,10 @@ fn skew_is_measured_within_a_rack() {
     let text = "Replicas are uneven: broker 1 has 10, broker 2 has 6.";
     assert_eq!(cluster.finding("replica-skew").text, text);
     cluster.change("even", |it| it.leader = 3);
-    assert_eq!(cluster.finding("leaders-not-preferred").brokers, [1]);
+    assert_eq!(
+        cluster.finding("leaders-not-preferred").brokers,
+        [NodeId(1)]
+    );
 }
 
 #[test]
@@ -303,7 +309,7 @@ fn flapping_blames_the_follower_or_the_shared_leader() {
             cluster.isr("t", &[1, 2, 3]);
         }
         assert_eq!(cluster.checks(), ["flapping"]);
-        assert_eq!(cluster.finding("flapping").brokers, [culprit]);
+        assert_eq!(cluster.finding("flapping").brokers, [NodeId(culprit)]);
         cluster.wait(3_600);
         assert_eq!(cluster.checks(), NOTHING);
     }

@@ -54,7 +54,11 @@ fn outage_and_election_name_the_applications_even_if_the_lists_are_cut() {
         let names = among_many(topic);
         let mut cluster = outage(&Vec::from_iter(names.iter().map(String::as_str)));
 
-        for scope in [Scope::Cluster, Scope::Topic(topic), Scope::Broker(1)] {
+        for scope in [
+            Scope::Cluster,
+            Scope::Topic(topic),
+            Scope::Broker(NodeId(1)),
+        ] {
             let verdict = cluster.verdict(scope);
             let counted = format!("1 partition of {topic}");
             assert_has(&verdict.summary, &[&counted, applications]);

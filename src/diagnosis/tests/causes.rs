@@ -16,7 +16,7 @@ fn three_brokers() -> Cluster {
 
 impl Cluster {
     fn broker(&mut self, id: i32) -> &mut BrokerFacts {
-        self.facts.brokers.entry(id).or_default()
+        self.facts.brokers.entry(NodeId(id)).or_default()
     }
 
     fn first(&self) -> Finding {
@@ -50,7 +50,7 @@ fn failed_addresses_are_a_problem_unless_all_fail_as_behind_a_tunnel() {
         let found = cluster.first();
         assert_eq!(
             (found.severity, found.brokers),
-            (severity, Vec::from_iter(1..=failing))
+            (severity, Vec::from_iter((1..=failing).map(NodeId)))
         );
         assert!(found.text.ends_with("b1:9092: no.") && found.advice.to_string().contains(words));
     }
@@ -63,7 +63,7 @@ fn brokers_that_fail_alike_point_to_what_they_share() {
         assert!(!cluster.checks().contains(&"replication-broken"));
         cluster.isr(topic, &[id]);
         let progress = vec![facts::readings::Progress {
-            broker: id,
+            broker: NodeId(id),
             lag: 5,
             is_stuck: true,
             epoch: cluster.image.broker(NodeId(id)).unwrap().epoch.0,
@@ -89,9 +89,15 @@ fn fenced_broker_that_fetches_is_not_started() {
     let mut cluster = three_brokers();
     cluster.change_broker(3, 1, 0);
     cluster.facts.quorum = QuorumView::new(None, Vec::new(), [member(3, 100)].into_iter());
-    assert_eq!(cluster.first().remedies, [Action::StartBroker(3).into()]);
+    assert_eq!(
+        cluster.first().remedies,
+        [Action::StartBroker(NodeId(3)).into()]
+    );
     cluster.wait(10);
-    assert_eq!(cluster.first().remedies, [Action::Inspect(3).into()]);
+    assert_eq!(
+        cluster.first().remedies,
+        [Action::Inspect(NodeId(3)).into()]
+    );
 }
 
 #[test]

@@ -106,14 +106,24 @@ fn missing_leader_is_critical_once_a_handover_would_have_ended() {
 #[test]
 fn without_a_leader_the_port_shows_what_clients_notice() {
     let mut cluster = Cluster::settled();
-    cluster.facts.brokers.entry(2).or_default().new_connection = Fact::Missing(refusal());
+    cluster
+        .facts
+        .brokers
+        .entry(NodeId(2))
+        .or_default()
+        .new_connection = Fact::Missing(refusal());
     cluster.lose_leader(10_000, |_| ());
     assert!(
         cluster.try_finding(Check::BrokerDown).is_none(),
         "it may be a tunnel"
     );
 
-    cluster.facts.brokers.entry(1).or_default().new_connection = Fact::Known(());
+    cluster
+        .facts
+        .brokers
+        .entry(NodeId(1))
+        .or_default()
+        .new_connection = Fact::Known(());
     let found = cluster.try_finding(Check::BrokerDown).unwrap();
     assert_eq!(
         found.text,
@@ -150,7 +160,7 @@ fn without_a_leader_no_advice_waits_for_the_controller() {
         let of_findings = verdict.findings.iter().flat_map(|found| &found.remedies);
         let of_partitions = verdict.explanations.iter().flat_map(|it| &it.remedies);
         let all = of_findings.chain(of_partitions);
-        all.filter(|remedy| remedy.action == Action::WaitFor(1))
+        all.filter(|remedy| remedy.action == Action::WaitFor(NodeId(1)))
             .count()
     };
     assert_eq!(waits(&cluster), 2);
@@ -225,13 +235,18 @@ fn leader_that_a_reassignment_copies_from_is_not_called_unreachable() {
 
     // A copy that has stood still for a minute loads nothing.
     let progress = Progress {
-        broker: 2,
+        broker: NodeId(2),
         epoch: cluster.image.broker(NodeId(2)).unwrap().epoch.0,
         is_move: true,
         idle_ms: 60_000,
         ..Progress::default()
     };
-    cluster.facts.brokers.entry(2).or_default().replication = Fact::Known(Replication {
+    cluster
+        .facts
+        .brokers
+        .entry(NodeId(2))
+        .or_default()
+        .replication = Fact::Known(Replication {
         slowness: None,
         progress: vec![progress],
     });
@@ -289,7 +304,7 @@ fn one_line_names_what_is_missing_and_what_would_add_it() {
     cluster.facts.quorum.leader = Some(NodeId(11));
     for id in 1..=3 {
         let denial = Reason::Denied(Permission::DescribeCluster);
-        cluster.facts.brokers.entry(id).or_default().disks = Fact::Missing(denial);
+        cluster.facts.brokers.entry(NodeId(id)).or_default().disks = Fact::Missing(denial);
     }
     assert_eq!(
         cluster.verdict(Scope::Cluster).blind_spots().unwrap(),

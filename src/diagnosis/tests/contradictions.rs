@@ -38,14 +38,16 @@ fn stated_min_isr_never_lowers_what_a_broker_reports() {
     };
     assert!(cluster.brief(stating(1)).starts_with("yes"));
 
-    cluster.facts.brokers = [(1, reporting_min_isr("2"))].into();
+    cluster.facts.brokers = [(NodeId(1), reporting_min_isr("2"))].into();
     assert!(
         cluster
             .brief(stating(1))
             .starts_with("no final stopsWrites")
     );
 
-    cluster.facts.brokers = [1, 2, 3].map(|id| (id, reporting_min_isr("1"))).into();
+    cluster.facts.brokers = [1, 2, 3]
+        .map(|id| (NodeId(id), reporting_min_isr("1")))
+        .into();
     assert!(
         cluster
             .brief(stating(2))
@@ -59,7 +61,7 @@ fn wait_goes_on_until_a_restarted_broker_has_reported_its_min_isr() {
     let brief = |cluster: &Cluster| cluster.brief(stop::question(&[2]));
     assert_eq!(brief(&cluster), "unknown final []", "no broker is asked");
 
-    cluster.facts.brokers = [2, 3].map(|id| (id, reporting_min_isr("2"))).into();
+    cluster.facts.brokers = [2, 3].map(|id| (NodeId(id), reporting_min_isr("2"))).into();
     assert_eq!(
         brief(&cluster),
         "unknown []",
@@ -74,11 +76,14 @@ fn wait_goes_on_until_a_restarted_broker_has_reported_its_min_isr() {
         ),
     ] {
         let facts = BrokerFacts::with_settings(Fact::Missing(reason));
-        cluster.facts.brokers.insert(1, facts);
+        cluster.facts.brokers.insert(NodeId(1), facts);
         assert_eq!(brief(&cluster), expected);
     }
 
-    cluster.facts.brokers.insert(1, reporting_min_isr("2"));
+    cluster
+        .facts
+        .brokers
+        .insert(NodeId(1), reporting_min_isr("2"));
     assert_eq!(brief(&cluster), "yes noReserve []");
 }
 

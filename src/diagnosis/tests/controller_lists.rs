@@ -44,7 +44,7 @@ pub(super) fn set_properties(cluster: &mut Cluster, broker: i32, properties: &[(
     });
     let settings = Fact::Known(settings::broker_settings_from(&layers.collect()));
     let facts = BrokerFacts::with_settings(settings);
-    cluster.facts.brokers.insert(broker, facts);
+    cluster.facts.brokers.insert(NodeId(broker), facts);
 }
 
 /// The dynamic voters 11 to 13, of which 11 leads, and controller 14, which does not vote. Broker 1
@@ -163,7 +163,7 @@ fn advice_has_the_line_for_the_kind_of_quorum_also_from_a_report() {
         let found = cluster.finding(CHECK.name());
         assert_eq!(
             (found.severity, &found.brokers[..]),
-            (Severity::Degraded, &[1][..])
+            (Severity::Degraded, &[NodeId(1)][..])
         );
         assert!(found.advice.to_string().contains(&line), "{found:?}");
         assert!(text(&cluster, &[12]).contains(&line));
@@ -239,7 +239,7 @@ fn yes_names_a_broker_whose_list_is_denied_or_too_long() {
 
     let denied =
         BrokerFacts::with_settings(Fact::Missing(Reason::Denied(Permission::DescribeConfigs)));
-    cluster.facts.brokers.insert(1, denied);
+    cluster.facts.brokers.insert(NodeId(1), denied);
     assert_eq!(answer(&cluster, &[11]), "yes unchecked");
 }
 

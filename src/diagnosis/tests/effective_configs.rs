@@ -177,7 +177,7 @@ fn inherited_configs_get_the_brokers_own_defaults_in_one_command() {
             ]
         );
         let found = watch.cluster.finding(DIVERGED);
-        assert_eq!(found.brokers, [1]);
+        assert_eq!(found.brokers, [NodeId(1)]);
         assert_eq!(found.topics, ["orders".into()]);
 
         watch.answers.clear();

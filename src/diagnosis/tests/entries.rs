@@ -24,7 +24,12 @@ fn specific_cause_replaces_the_advice_for_a_symptom_of_the_same_node() {
         response_ms: 5_000,
         peer_median_response_ms: 1,
     };
-    cluster.facts.brokers.entry(3).or_default().slow_response = Fact::Known(Some(slow));
+    cluster
+        .facts
+        .brokers
+        .entry(NodeId(3))
+        .or_default()
+        .slow_response = Fact::Known(Some(slow));
 
     let verdict = cluster.verdict(Scope::Cluster);
     assert_eq!(verdict.problems().count(), 3);
@@ -41,12 +46,12 @@ fn specific_cause_replaces_the_advice_for_a_symptom_of_the_same_node() {
 #[test]
 fn combined_node_leads_with_its_broker_and_keeps_the_warning_for_its_voter() {
     let voter = Finding {
-        controller: Some(3),
+        controller: Some(NodeId(3)),
         ..Finding::with_severity(Check::Unreachable, Severity::Critical, "", "")
             .with_warning("Read its log first.")
     };
     let broker = Finding {
-        brokers: vec![3],
+        brokers: vec![NodeId(3)],
         ..Finding::new(Check::BrokerDown, "", "")
     };
 
@@ -88,7 +93,7 @@ fn fenced_broker_is_to_be_started_only_if_its_port_refuses() {
     for (port, advice, action) in rows {
         let mut cluster = Cluster::new("--");
         cluster.change_broker(2, 1, 0);
-        let broker = cluster.facts.brokers.entry(2).or_default();
+        let broker = cluster.facts.brokers.entry(NodeId(2)).or_default();
         broker.port_symptom = port;
         broker.measured_for_ms = 1;
         // The fact reaches a command through the leader's report.
@@ -162,7 +167,7 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
     };
     let mut findings = checks::quorum::compare_controllers(&quorum, None);
     findings.push(Finding {
-        brokers: vec![3],
+        brokers: vec![NodeId(3)],
         ..Finding::new(Check::BrokerDown, "", "")
     });
 
@@ -175,7 +180,7 @@ fn warning_of_a_lagging_voter_stays_beside_a_more_specific_finding() {
 #[test]
 fn lead_is_present_then_of_a_broker_then_specific_then_with_effects() {
     let of_broker = |check| Finding {
-        brokers: vec![3],
+        brokers: vec![NodeId(3)],
         ..Finding::new(check, "", "")
     };
     let mut cluster = Cluster::new("---");
@@ -189,7 +194,7 @@ fn lead_is_present_then_of_a_broker_then_specific_then_with_effects() {
             ..cluster.finding("broker-down")
         },
         Finding {
-            controller: Some(3),
+            controller: Some(NodeId(3)),
             ..Finding::new(Check::SlowDisk, "", "")
         },
         of_broker(Check::BrokerSilent),

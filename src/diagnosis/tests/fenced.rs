@@ -70,7 +70,7 @@ fn fenced_broker_can_stop_only_if_it_serves_nobody() {
         (denying(), idle(), ["unknown", "yes"]),
     ] {
         let mut cluster = outage();
-        cluster.facts.brokers = [(1, leader), (2, follower)].into();
+        cluster.facts.brokers = [(NodeId(1), leader), (NodeId(2), follower)].into();
         let answers = [1, 2].map(|id| cluster.json(question(&[id]))["answer"].clone());
         assert_eq!(answers, expected, "{:?}", cluster.facts.brokers);
     }
@@ -83,7 +83,7 @@ fn broker_whose_partitions_have_other_leaders_can_stop() {
     cluster.isr("t", &[2, 3]);
     cluster.change_broker(1, 1, 0);
     cluster.facts.quorum.fetch_ages_ms.insert(NodeId(1), 60_000);
-    cluster.facts.brokers = [(1, responding(Fact::default()))].into();
+    cluster.facts.brokers = [(NodeId(1), responding(Fact::default()))].into();
     assert_eq!(cluster.brief(question(&[1])), "yes []");
 }
 

@@ -18,7 +18,7 @@ impl Cluster {
         });
         let known = Fact::Known(settings::broker_settings_from(&layers.collect()));
         let ids = self.image.brokers().keys();
-        let all = ids.map(|id| (id.0, BrokerFacts::with_settings(known.clone())));
+        let all = ids.map(|id| (*id, BrokerFacts::with_settings(known.clone())));
         self.facts.brokers = all.collect();
         self
     }
@@ -28,7 +28,7 @@ impl Cluster {
         let ids = self.image.brokers().keys();
         self.facts.source.kind = SourceKind::Brokers(BrokerView {
             is_current: true,
-            hidden_topic_counts: ids.map(|id| (id.0, Fact::Known(0))).collect(),
+            hidden_topic_counts: ids.map(|id| (*id, Fact::Known(0))).collect(),
             ..BrokerView::default()
         });
         match &mut self.facts.source.kind {
@@ -55,7 +55,7 @@ fn internal_topic_that_cannot_be_created_is_judged_in_both_views() {
     cluster
         .seen_by_a_client()
         .hidden_topic_counts
-        .insert(1, Fact::Known(1));
+        .insert(NodeId(1), Fact::Known(1));
     assert_eq!(cluster.checks(), ["partial-view"]);
     cluster.seen_by_a_client();
     cluster.topic("__consumer_offsets", &[&[1]]);
@@ -120,7 +120,7 @@ fn size_limit_without_its_zeros_is_a_problem_wherever_it_is_set() {
         assert!(cluster.commands("size-limit")[0].ends_with(&format!("--delete-config {key}")));
     }
     let cluster = Cluster::new("-").with_files(&[("message.max.bytes", "100")]);
-    assert_eq!(cluster.finding("size-limit").brokers, [1]);
+    assert_eq!(cluster.finding("size-limit").brokers, [NodeId(1)]);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn no_command_sets_a_minimum_that_can_be_below_an_unread_one() {
     cluster.topic("t", &[&[1]]);
     cluster.feature(ELR_VERSION, 0);
     cluster.change_broker(2, 1, 0);
-    cluster.facts.brokers.remove(&2);
+    cluster.facts.brokers.remove(&NodeId(2));
     assert_eq!(cluster.commands("min-isr-in-files"), [""; 0]);
 
     let mut cluster = Cluster::new("---");
@@ -154,7 +154,7 @@ fn upgrade_advice_names_small_segments_and_a_minimum_that_only_files_have() {
     cluster.set(configs::TOPIC, "t", "segment.bytes", "1048576");
     assert!(!cluster.checks().contains(&"upgrade-refused"));
     let cluster = Cluster::new("-").with_files(&[("log.segment.bytes", "100000")]);
-    assert_eq!(cluster.finding("upgrade-refused").brokers, [1]);
+    assert_eq!(cluster.finding("upgrade-refused").brokers, [NodeId(1)]);
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn stalled_follower_without_a_diagnosis_is_not_healthy_and_keeps_its_peers_runni
     cluster.topic("t", &[&[1, 2, 3]]);
     cluster.facts.quorum.java_voters = vec![NodeId(11)];
     for (has_ended, severity) in [(false, Severity::Healthy), (true, Severity::Unknown)] {
-        let brokers = [3].into();
+        let brokers = [NodeId(3)].into();
         cluster.facts.suspected_brokers = Fact::Known(SuspectedBrokers {
             brokers,
             has_sampling_ended: has_ended,
@@ -185,9 +185,9 @@ fn rights_replace_the_list_of_a_fenced_broker_but_not_of_a_silent_one() {
         (false, Some(true), "unknown []"),
     ] {
         let view = cluster.seen_by_a_client();
-        view.hidden_topic_counts.remove(&2);
+        view.hidden_topic_counts.remove(&NodeId(2));
         view.brokers_without_topic_list
-            .extend(is_listless.then_some(2));
+            .extend(is_listless.then_some(NodeId(2)));
         view.may_describe_all_topics = rights;
         assert_eq!(cluster.brief(question(&[2])), answer);
     }

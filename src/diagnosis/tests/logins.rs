@@ -31,7 +31,7 @@ fn command(listeners: &[SecurityProtocol], login: Option<(SecurityProtocol, bool
         controller_config: None,
     };
     let at = Bootstrap::Address(Some(&cluster.image), &connection);
-    let command = Remedy::from(Action::UnregisterBroker(7))
+    let command = Remedy::from(Action::UnregisterBroker(NodeId(7)))
         .command(at)
         .unwrap();
     command

@@ -243,7 +243,7 @@ fn internal_topic_that_an_acl_hides_is_not_deleted() {
 
         let topic_id = cluster.delete(OFFSETS);
         cluster.facts.source.kind = SourceKind::Brokers(BrokerView {
-            hidden_topic_counts: [(1, Fact::Known(1))].into(),
+            hidden_topic_counts: [(NodeId(1), Fact::Known(1))].into(),
             ..Default::default()
         });
         assert!(!cluster.reports("internal-topic-deleted"));
@@ -322,7 +322,7 @@ fn transaction_is_not_aborted_while_its_coordinator_cannot_write() {
     cluster
         .facts
         .brokers
-        .entry(1)
+        .entry(NodeId(1))
         .or_default()
         .hanging_transactions = Fact::Known(vec![stall]);
     let advice = cluster.finding("transaction-hanging").advice.to_string();

@@ -37,7 +37,7 @@ fn fence(mut cluster: Cluster, is_advancing: Option<bool>) -> Cluster {
     cluster.take_offline("t", &[1], 1);
     cluster.change_broker(1, 1, 0);
 
-    let broker = cluster.facts.brokers.get_mut(&1).unwrap();
+    let broker = cluster.facts.brokers.get_mut(&NodeId(1)).unwrap();
     broker.controllers_property_if_cut_off = Some(format!("{QUORUM_VOTERS_KEY}={OLD_LIST}"));
     broker.metadata_progress = is_advancing.map(|is_advancing| MetadataProgress {
         offset: 50,
@@ -113,7 +113,7 @@ fn poller_compares_the_last_two_offsets_of_a_fenced_broker() {
                     ..Description::default()
                 };
                 poller.handle_outcome(job, Outcome::Configs(Ok(description)), present);
-                let progress = poller.facts(present)[&1].metadata_progress;
+                let progress = poller.facts(present)[&NodeId(1)].metadata_progress;
                 results.push(progress.map(|progress| progress.is_advancing));
             } else {
                 let outcome = job.task.failed(kraftd_common::reason::Reason::Unanswered);
@@ -128,7 +128,7 @@ fn poller_compares_the_last_two_offsets_of_a_fenced_broker() {
 fn drill_is_never_healthy_and_has_no_fix_for_a_broker() {
     for mut cluster in [restored(11, &[]), fence(restored(11, &[]), None)] {
         cluster.facts.source.is_drill = true;
-        for scope in [Scope::Cluster, Scope::Topic("t"), Scope::Broker(1)] {
+        for scope in [Scope::Cluster, Scope::Topic("t"), Scope::Broker(NodeId(1))] {
             let verdict = diagnose(&cluster.subject(scope), &Default::default());
             assert_eq!(verdict.severity, Severity::Unknown);
             assert!(verdict.summary.contains("restore drill"), "{scope:?}");

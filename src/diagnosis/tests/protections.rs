@@ -30,8 +30,8 @@ fn passed() -> Trial {
 
 /// Broker 1 has passed its trial.
 fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<ProtectionStatus> {
-    let others = [(1, passed()), (3, passed())];
-    let trials = BTreeMap::from_iter(others.into_iter().chain(Some(2).zip(second)));
+    let others = [(NodeId(1), passed()), (NodeId(3), passed())];
+    let trials = BTreeMap::from_iter(others.into_iter().chain(Some(NodeId(2)).zip(second)));
     let policy = ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum);
     ProtectionEvidence {
         policy,

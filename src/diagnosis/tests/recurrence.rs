@@ -41,7 +41,7 @@ impl Node {
             response_ms: 5_000,
             peer_median_response_ms: 1,
         };
-        let broker = self.cluster.facts.brokers.entry(id).or_default();
+        let broker = self.cluster.facts.brokers.entry(NodeId(id)).or_default();
         broker.slow_response = Fact::Known(Some(slow));
         assert_eq!(self.watch(6).severity, Severity::Degraded);
         self.cluster.facts.brokers.clear();
@@ -74,7 +74,7 @@ fn problem_that_returns_stays_until_it_has_been_absent_for_two_minutes() {
     let severity = |scope| diagnose(&node.cluster.subject(scope), &Default::default()).severity;
     assert_eq!(severity(Scope::Topic("t")), Severity::Degraded);
     assert_eq!(severity(Scope::Topic("other")), Severity::Healthy);
-    assert_eq!(severity(Scope::Broker(3)), Severity::Healthy);
+    assert_eq!(severity(Scope::Broker(NodeId(3))), Severity::Healthy);
 
     assert_eq!(node.watch(2).severity, Severity::Healthy);
 }
@@ -141,7 +141,7 @@ fn present_problem_leads_the_summary_before_a_worse_absent_one() {
             is_critical: true,
             text: "The disk is full.".to_owned(),
             last_seen: cluster.now,
-            brokers: vec![id],
+            brokers: vec![NodeId(id)],
             controller: None,
             topics: Vec::new(),
         }];

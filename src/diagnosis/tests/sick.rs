@@ -28,7 +28,7 @@ impl Cluster {
             peers,
         };
         self.facts.quorum.broker_notes.push(it.note());
-        assert_eq!(self.facts.quorum.diagnoses()[&id], it);
+        assert_eq!(self.facts.quorum.diagnoses()[&NodeId(id)], it);
         self
     }
 
@@ -82,14 +82,14 @@ fn stall_on_every_broker_keeps_the_leaders_to_inspect() {
         .with(3, Unknown, &[2]);
     let verdict = cluster.verdict(Scope::Cluster);
     let mut problems = verdict.problems();
-    let of_healthy_broker = problems.find(|it| it.brokers == [1]).unwrap();
+    let of_healthy_broker = problems.find(|it| it.brokers == [NodeId(1)]).unwrap();
     assert!(
         of_healthy_broker
             .advice
             .to_string()
             .contains("replication-broken")
     );
-    let inspections = [1, 2, 3].map(|id| Action::Inspect(id).into());
+    let inspections = [1, 2, 3].map(|id| Action::Inspect(NodeId(id)).into());
     assert_eq!(of_healthy_broker.remedies, inspections);
 }
 

@@ -25,7 +25,7 @@ pub(super) fn cluster(racks: &str) -> Cluster {
 
 pub(super) fn question(ids: &[i32]) -> Question<'_> {
     Question {
-        nodes: Nodes::Ids(ids),
+        nodes: Nodes::Ids(Vec::from_iter(ids.iter().copied().map(NodeId)).leak()),
         is_permanent: false,
         allows_unavoidable: false,
         min_isr: None,
@@ -195,13 +195,16 @@ fn unclean_elections_in_the_config_of_the_active_controller_count() {
 
     // The static config of a standby decides no election.
     let settings = &mut cluster.facts.controller_settings;
-    settings.insert(12, enabled.clone());
+    settings.insert(NodeId(12), enabled.clone());
     assert_eq!(
         cluster.brief(accepting(&[1, 2])),
         "yes goesOffline unavoidable []"
     );
 
-    cluster.facts.controller_settings.insert(11, enabled);
+    cluster
+        .facts
+        .controller_settings
+        .insert(NodeId(11), enabled);
     assert_eq!(cluster.brief(accepting(&[1, 2])), "no final losesData []");
 
     // Each dynamic layer overrides those below it.
@@ -229,7 +232,10 @@ fn offline_partition_awaits_an_unclean_election_that_a_static_config_enables() {
     assert!(!cluster.explained("t")[0].contains(outlook));
 
     let enabled = BTreeMap::from([(UNCLEAN_ELECTION_CONFIG.to_owned(), "true".to_owned())]);
-    cluster.facts.controller_settings.insert(11, enabled);
+    cluster
+        .facts
+        .controller_settings
+        .insert(NodeId(11), enabled);
     assert!(cluster.explained("t")[0].contains(outlook));
 }
 
@@ -415,7 +421,7 @@ fn unknown_min_isr_advises_only_what_is_left_to_do() {
     };
     cluster
         .facts
-        .merge_broker_measurements([(3, just_started)].into());
+        .merge_broker_measurements([(NodeId(3), just_started)].into());
     let text = advice(&cluster);
     assert!(text.contains("Broker 3 has not reported its value (no response yet)."));
     assert!(text.contains("value: pass --min-isr."), "{text}");

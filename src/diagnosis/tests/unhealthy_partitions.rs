@@ -29,7 +29,7 @@ fn dead_broker_is_one_finding_with_all_its_effects() {
         "1 more partition is under-replicated: orders-0.",
     ]));
     assert_eq!(cluster.verdict(Scope::Topic("orders")).title, "Degraded");
-    assert_eq!(cluster.verdict(Scope::Broker(2)).title, "Degraded");
+    assert_eq!(cluster.verdict(Scope::Broker(NodeId(2))).title, "Degraded");
     assert_eq!(
         cluster.explained("clicks"),
         [
@@ -104,7 +104,10 @@ fn offline_partition_lists_the_safest_remedy_first() {
             "kraftd elect --bootstrap-server b1:9092 --topic t --partition 0 --execute",
         ]
     );
-    assert_eq!(cluster.verdict(Scope::Cluster).findings[0].brokers, [3]);
+    assert_eq!(
+        cluster.verdict(Scope::Cluster).findings[0].brokers,
+        [NodeId(3)]
+    );
     cluster.take_offline("t", &[], 3);
     assert!(cluster.explained("t")[3].contains("It was the last leader"));
     cluster.change_broker(2, -1, 0);
@@ -190,9 +193,9 @@ fn leader_without_any_follower_is_the_cause() {
     let mut cluster = Cluster::new("---");
     cluster.topic("t", &[&[3, 1, 2]]);
     cluster.isr("t", &[3]);
-    assert_eq!(cluster.finding("followers-lagging").brokers, [3]);
+    assert_eq!(cluster.finding("followers-lagging").brokers, [NodeId(3)]);
     cluster.isr("t", &[3, 1]);
-    assert_eq!(cluster.finding("replica-lagging").brokers, [2]);
+    assert_eq!(cluster.finding("replica-lagging").brokers, [NodeId(2)]);
 }
 
 #[test]
@@ -202,12 +205,17 @@ fn broker_that_stops_fetching_is_reported_before_it_is_fenced() {
     let fetches = fetches.into_iter().map(|(id, ms)| member(id, ms));
     cluster.facts.quorum = QuorumView::new(None, Vec::new(), fetches);
     assert_eq!(cluster.checks(), ["broker-silent"]);
-    assert_eq!(cluster.finding("broker-silent").brokers, [2]);
+    assert_eq!(cluster.finding("broker-silent").brokers, [NodeId(2)]);
 
     // Clients fail there too, which the user has not accepted.
     cluster.topic("t", &[&[2, 1]]);
     let reason = kraftd_common::reason::Reason::NoListener("OUTSIDE".into());
-    cluster.facts.brokers.entry(2).or_default().new_connection = Fact::Missing(reason);
+    cluster
+        .facts
+        .brokers
+        .entry(NodeId(2))
+        .or_default()
+        .new_connection = Fact::Missing(reason);
     for (rules, first) in [
         ("", Check::BrokerSilent),
         ("broker-silent", Check::ListenerUnreachable),
@@ -230,7 +238,7 @@ fn brokers_are_unknown_until_they_fetch_from_a_new_leader() {
     cluster
         .timeline
         .note_quorum_election(kraftd_core::types::Epoch(2), cluster.now);
-    assert_eq!(cluster.finding("broker-unconfirmed").brokers, [2]);
+    assert_eq!(cluster.finding("broker-unconfirmed").brokers, [NodeId(2)]);
 }
 
 #[test]
@@ -313,7 +321,10 @@ fn dead_broker_names_what_has_taken_its_place() {
     assert!(cluster.checks().contains(&"listener-missing"));
     assert!(!cluster.checks().contains(&"listener-shared"));
     cluster.change_broker(2, -1, 0);
-    assert_eq!(cluster.finding("listener-shared").brokers, [2, 7]);
+    assert_eq!(
+        cluster.finding("listener-shared").brokers,
+        [2, 7].map(NodeId)
+    );
 }
 
 #[test]
@@ -402,13 +413,13 @@ fn full_disk_is_no_lost_replica() {
             .contains("recreate the partition empty")
     );
     let full = facts::readings::Disk {
-        broker: 2,
+        broker: NodeId(2),
         ..Default::default()
     };
     cluster
         .facts
         .brokers
-        .entry(2)
+        .entry(NodeId(2))
         .or_default()
         .nearly_full_disks = vec![full];
     assert!(

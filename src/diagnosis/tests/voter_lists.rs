@@ -33,7 +33,7 @@ fn advice_when_fenced(mut cluster: Cluster, line: &str) -> String {
     cluster
         .facts
         .brokers
-        .get_mut(&1)
+        .get_mut(&NodeId(1))
         .unwrap()
         .controllers_property_if_cut_off = Some(line.to_owned());
 
@@ -71,12 +71,17 @@ fn only_a_missing_voter_of_a_static_quorum_gets_advice() {
 #[test]
 fn advice_names_the_broker_and_the_voter_also_from_a_report() {
     let mut cluster = cluster(11, &[(QUORUM_VOTERS_KEY, SHORT)]);
-    cluster.facts.brokers.get_mut(&1).unwrap().measured_for_ms = 1;
+    cluster
+        .facts
+        .brokers
+        .get_mut(&NodeId(1))
+        .unwrap()
+        .measured_for_ms = 1;
     let bytes = report::encode(&cluster.facts.brokers, 90);
     cluster.facts.brokers = report::decode(&bytes);
 
     let found = cluster.finding(CHECK);
-    assert_eq!(found.brokers, [1]);
+    assert_eq!(found.brokers, [NodeId(1)]);
     assert!(found.text.contains("without voter 13."), "{}", found.text);
 }
 

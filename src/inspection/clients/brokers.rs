@@ -234,7 +234,7 @@ impl Brokers {
         let all = self.settings.iter().map(|(id, result)| {
             let settings = result.as_ref().map_err(Reason::clone);
             let settings = settings.map(settings::broker_settings_from);
-            (id.0, BrokerFacts::with_settings(settings.into()))
+            (*id, BrokerFacts::with_settings(settings.into()))
         });
         let mut brokers = all.collect();
         add_slow_responses(&mut brokers, &self.response_ms);
@@ -261,7 +261,7 @@ impl Brokers {
             };
             Some(async move {
                 facts.add_handshake(try_twice(&pool, &to, has_tls, has_failed).await, true);
-                (to.id.0, facts)
+                (to.id, facts)
             })
         });
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use kraftd_core::node::{Replica, Status};
+use kraftd_core::types::NodeId;
 use kraftd_core::types::ids::base64url;
 use kraftd_diagnosis::json::status_document;
 use kraftd_diagnosis::remedies::Connection;
@@ -60,7 +61,7 @@ pub(super) fn status(
     let scope = match (query.get("topic"), query.read("broker", str::parse)?) {
         (None, None) => Scope::Cluster,
         (Some(name), None) => Scope::Topic(name),
-        (None, Some(id)) => Scope::Broker(id),
+        (None, Some(id)) => Scope::Broker(NodeId(id)),
         (Some(_), Some(_)) => return Err(Error::invalid("Give either 'topic' or 'broker'.")),
     };
     let subject = Subject {

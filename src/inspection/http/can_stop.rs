@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use kraftd_core::types::NodeId;
 use kraftd_core::types::format::age_ms;
 use kraftd_diagnosis::QuorumView;
 use kraftd_diagnosis::facts::node::quorum_view;
@@ -37,8 +38,8 @@ pub(super) const PARAMETERS: [&str; 6] = [
 
 pub(super) fn answer(facts: &Facts, query: &Query) -> Result<Answer, Error> {
     let ids = query.read("node", |text| {
-        let ids = text.split(',').map(|id| id.trim().parse());
-        ids.collect::<Result<Vec<i32>, _>>()
+        let ids = text.split(',').map(|id| id.trim().parse().map(NodeId));
+        ids.collect::<Result<Vec<NodeId>, _>>()
     })?;
     let min_isr = query.read("min-isr", str::parse::<std::num::NonZeroUsize>)?;
 

@@ -10,7 +10,7 @@ use kraftd_core::image::{Acl, Acls, ConfigResource, Image, configs};
 use kraftd_core::keys::{MIN_ISR, TOPIC_KEYS};
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::format::{clock, count, number};
-use kraftd_core::types::{NodeId, Offset, Timestamp, quote};
+use kraftd_core::types::{Offset, Timestamp, quote};
 use kraftd_diagnosis::Scope;
 use serde_json::{Value, json};
 
@@ -351,7 +351,7 @@ impl<'a> Concern<'a> {
         let resource = match scope {
             Scope::Cluster => None,
             Scope::Topic(name) => Some(ConfigResource::topic(name)),
-            Scope::Broker(id) => Some(ConfigResource::broker(NodeId(id))),
+            Scope::Broker(id) => Some(ConfigResource::broker(id)),
         };
         let configs = resource.as_ref().and_then(|own| image.config(own));
         let configs = configs.into_iter().flat_map(|configs| configs.iter());
@@ -375,7 +375,7 @@ impl<'a> Concern<'a> {
         match self.scope {
             Scope::Cluster => true,
             Scope::Topic(name) => change.is_about_topic(name),
-            Scope::Broker(id) => change.is_about_broker(id),
+            Scope::Broker(id) => change.is_about_broker(id.0),
         }
     }
 

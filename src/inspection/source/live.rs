@@ -328,7 +328,7 @@ impl Live {
     pub fn facts(&self, status: &Arc<Status>) -> ClusterFacts {
         let mut facts = self.quorum_facts(status);
         facts.suspected_brokers = self.sampled.load().map(|found| SuspectedBrokers {
-            brokers: found.stalled.clone(),
+            brokers: found.stalled.iter().copied().map(NodeId).collect(),
             has_sampling_ended: false,
         });
         let brokers = self.measured().map(|own| own.brokers.clone());

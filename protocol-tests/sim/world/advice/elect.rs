@@ -111,7 +111,7 @@ impl World {
             topic: SPARED.into(),
             index: 0,
         };
-        let action = Action::ElectUnclean(partition, self.brokers[best].id);
+        let action = Action::ElectUnclean(partition, NodeId(self.brokers[best].id));
         self.run_elect(&action, SPARED, false);
         self.until_leading(best);
         self.until_all_kept(best, &messages);

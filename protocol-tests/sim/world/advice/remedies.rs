@@ -173,12 +173,12 @@ impl World {
                 .is_some_and(|broker| broker.fenced)
         });
         for id in ids {
-            self.command(&Action::UnregisterBroker(id));
+            self.command(&Action::UnregisterBroker(NodeId(id)));
         }
     }
 
     /// `seen` has the start of each finding.
-    fn check_blame(&self, report: &Report, seen: &mut BTreeMap<(&'static str, Vec<i32>), u64>) {
+    fn check_blame(&self, report: &Report, seen: &mut BTreeMap<(&'static str, Vec<NodeId>), u64>) {
         let before = std::mem::take(seen);
         for finding in report.findings.iter().filter(|it| it.is_problem()) {
             let key = (finding.check.name(), finding.brokers.clone());
@@ -199,11 +199,11 @@ impl World {
         match *action {
             Action::StartBroker(id) | Action::RepairDirectory(id) => {
                 let mut own = report.offline.iter().filter(|it| it.1.action == *action);
-                let troubles = self.troubles(id);
+                let troubles = self.troubles(id.0);
                 !troubles.is_retired
                     && !own.any(|(key, it)| it.needs_data && troubles.wiped.contains(key))
             }
-            Action::Drain(id) => self.troubles(id).is_retired,
+            Action::Drain(id) => self.troubles(id.0).is_retired,
             _ => true,
         }
     }
@@ -226,7 +226,7 @@ impl World {
         for (key, remedy) in own.clone() {
             let is_empty = match *action {
                 Action::StartBroker(id) | Action::RepairDirectory(id) => {
-                    self.troubles(id).wiped.contains(key)
+                    self.troubles(id.0).wiped.contains(key)
                 }
                 _ => false,
             };
@@ -243,19 +243,19 @@ impl World {
         match *action {
             Action::StartBroker(id) | Action::RepairDirectory(id) => {
                 if matches!(action, Action::RepairDirectory(_))
-                    && self.brokers[at(id)].session.is_some()
+                    && self.brokers[at(id.0)].session.is_some()
                 {
-                    self.stop_broker(at(id), -1);
+                    self.stop_broker(at(id.0), -1);
                 }
-                self.brokers[at(id)].troubles.stays_down = false;
-                self.start_broker(at(id));
+                self.brokers[at(id.0)].troubles.stays_down = false;
+                self.start_broker(at(id.0));
             }
             Action::StopBroker(id) => {
-                self.brokers[at(id)].troubles.stays_down = true;
-                self.stop_broker(at(id), -1);
+                self.brokers[at(id.0)].troubles.stays_down = true;
+                self.stop_broker(at(id.0), -1);
             }
             Action::Inspect(id) => {
-                let it = &mut self.brokers[at(id)].troubles;
+                let it = &mut self.brokers[at(id.0)].troubles;
                 let has_found = it.crashes_at.take().is_some() | it.is_slow | it.is_unreachable;
                 (it.is_slow, it.is_unreachable) = (false, false);
                 return if has_found { EFFECT_MS } else { 0 };

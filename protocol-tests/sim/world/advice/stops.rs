@@ -87,7 +87,7 @@ impl World {
             self.wait(80);
         };
         let question = Question {
-            nodes: Nodes::Ids(&[id]),
+            nodes: Nodes::Ids(&[NodeId(id)]),
             is_permanent: false,
             allows_unavoidable: false,
             min_isr,

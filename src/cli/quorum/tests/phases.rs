@@ -107,7 +107,11 @@ fn only_a_voter_that_may_run_java_gets_the_warning_of_its_fatal_fault() {
     let warned = found
         .iter()
         .filter(|finding| finding.advice.warnings().next().is_some());
-    assert!(warned.map(|finding| finding.controller).eq([Some(0)]));
+    assert!(
+        warned
+            .map(|finding| finding.controller)
+            .eq([Some(NodeId(0))])
+    );
 }
 
 #[test]

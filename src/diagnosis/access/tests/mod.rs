@@ -2,7 +2,7 @@
 
 use kraftd_core::image::Image;
 use kraftd_core::records::Record;
-use kraftd_core::types::Offset;
+use kraftd_core::types::{NodeId, Offset};
 
 use super::*;
 
@@ -315,7 +315,7 @@ fn answer_names_the_nodes_whose_static_config_decides() {
         assert_eq!(assumed.contains(" decide"), is_forwarded, "{assumed}");
 
         let open_controller = NodeIdsByRole {
-            controllers: vec![1],
+            controllers: vec![NodeId(1)],
             ..NodeIdsByRole::default()
         };
         denied.mark_denial_unknown_if_unsecured(&question, &open_controller);
@@ -398,7 +398,7 @@ fn denial_says_first_that_it_assumes_no_super_user() {
     let question = unstated("User:a");
     let mut answer = question.answer(evidence(&image));
     let unsecured_nodes = NodeIdsByRole {
-        brokers: [1].into(),
+        brokers: [NodeId(1)].into(),
         ..NodeIdsByRole::default()
     };
     answer.mark_denial_unknown_if_unsecured(&question, &unsecured_nodes);

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::certificate::Validity;
-use kraftd_core::types::PartitionId;
 use kraftd_core::types::format::{clock, count, examples, number, span};
+use kraftd_core::types::{NodeId, PartitionId};
 
 use crate::checks::table::Check;
 use crate::facts::broker::BrokerFacts;
@@ -22,9 +22,9 @@ use crate::wording::noun_with_names;
 /// Reports the active brokers whose certificate expires soon or has expired. Brokers with the same
 /// expiry, which often share one certificate, get one finding together.
 pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding> {
-    let mut brokers_by_validity = BTreeMap::<Validity, Vec<i32>>::new();
+    let mut brokers_by_validity = BTreeMap::<Validity, Vec<NodeId>>::new();
     for (id, broker) in &subject.facts.brokers {
-        let is_active = subject.image().is_active(*id);
+        let is_active = subject.image().is_active(id.0);
         if is_active && let Some(validity) = broker.certificate.value() {
             brokers_by_validity.entry(*validity).or_default().push(*id);
         }
@@ -65,7 +65,7 @@ pub(super) fn broker_certificate_findings(subject: &Subject<'_>) -> Vec<Finding>
 fn findings_for_stalls(
     subject: &Subject<'_>,
     select_stalls: fn(&BrokerFacts) -> &Fact<Vec<Stall>>,
-    build_finding: impl Fn(i32, &Stall, &str) -> Finding,
+    build_finding: impl Fn(NodeId, &Stall, &str) -> Finding,
 ) -> Vec<Finding> {
     Vec::from_iter(subject.facts.brokers.iter().filter_map(|(&id, broker)| {
         // A stall counts only if the broker has led the partition ever since the measurement.
@@ -73,7 +73,7 @@ fn findings_for_stalls(
             let topic = subject.image().topic_by_name(&stall.topic);
             let state = topic.and_then(|topic| topic.partition(PartitionId(stall.index)));
             state.is_some_and(|state| {
-                state.leader() == id && state.leader_epoch() == stall.leader_epoch
+                state.leader() == id.0 && state.leader_epoch() == stall.leader_epoch
             })
         };
         let stalls = Vec::from_iter(select_stalls(broker).value()?.iter().filter(is_current));
@@ -100,7 +100,7 @@ fn findings_for_stalls(
 /// later.
 fn grown_offsets_topic_finding(
     subject: &Subject<'_>,
-    id: i32,
+    id: NodeId,
     first_stall: &Stall,
     partition_names: &str,
 ) -> Option<Finding> {

@@ -40,7 +40,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
     let warn_percent = subject.protection_policy().disk_warn_percent();
     let mut notable_disks = Vec::from_iter(subject.facts.disks());
     notable_disks
-        .retain(|disk| disk.is_notable(warn_percent) && subject.image().is_active(disk.broker));
+        .retain(|disk| disk.is_notable(warn_percent) && subject.image().is_active(disk.broker.0));
     notable_disks.sort_by_key(|disk| Reverse(disk.percent()));
     notable_disks
         .into_iter()
@@ -221,7 +221,7 @@ fn advice_for_freeing_space(
         let name = topic.name();
         let states = topic.partitions().map(|(_, state)| state);
         let stays_on_broker = |state: &Partition<'_>| {
-            state.has_replica(broker) && !state.removing().contains(&broker)
+            state.has_replica(broker.0) && !state.removing().contains(&broker.0)
         };
         let remaining_partitions = Vec::from_iter(states.filter(stays_on_broker));
         if remaining_partitions.is_empty() {
@@ -231,7 +231,7 @@ fn advice_for_freeing_space(
             ));
         } else if remaining_partitions
             .iter()
-            .any(|state| !state.isr().contains(&broker))
+            .any(|state| !state.isr().contains(&broker.0))
         {
             remedies.push(format!("The broker has not copied all of {name} yet."));
         }

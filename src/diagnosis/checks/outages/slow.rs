@@ -22,7 +22,7 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
     let id = slowness.broker;
     let broker = subject
         .image()
-        .broker(NodeId(id))
+        .broker(id)
         .filter(|broker| broker.is_active())?;
     if subject.quorum().has_note(broker.id, NoteKind::Sick) {
         return None;
@@ -64,7 +64,7 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
     // the slow broker is in one of its ISRs.
     if let Scope::Topic(name) = subject.scope {
         let mut partitions = subject.image().topic_by_name(name)?.partitions();
-        if partitions.any(|(_, state)| state.isr().contains(&id)) {
+        if partitions.any(|(_, state)| state.isr().contains(&id.0)) {
             finding.topics.push(name.into());
         }
     }
@@ -73,7 +73,7 @@ fn finding(subject: &Subject<'_>, slowness: &Slowness) -> Option<Finding> {
 
 /// Returns the advice and the action for a slow broker. Suggests stopping the broker, unless it is
 /// busy catching up on other replicas or a stop would harm partitions.
-fn advice_and_action(subject: &Subject<'_>, id: i32) -> (String, Action) {
+fn advice_and_action(subject: &Subject<'_>, id: NodeId) -> (String, Action) {
     let is_copying = [false, true].into_iter().any(|is_reassignment| {
         let progress = subject.facts.progress(subject.image(), id, is_reassignment);
         progress.is_some_and(|progress| progress.copied > 0)

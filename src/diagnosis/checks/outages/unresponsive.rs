@@ -21,11 +21,11 @@ pub(crate) fn findings(subject: &Subject<'_>) -> impl Iterator<Item = Finding> {
 }
 
 /// Whether the broker is inactive or sick, and so has another finding that says more.
-fn is_inactive_or_sick(subject: &Subject<'_>, id: i32) -> bool {
-    !subject.image().is_active(id) || subject.quorum().has_note(NodeId(id), NoteKind::Sick)
+fn is_inactive_or_sick(subject: &Subject<'_>, id: NodeId) -> bool {
+    !subject.image().is_active(id.0) || subject.quorum().has_note(id, NoteKind::Sick)
 }
 
-fn finding(id: i32, slow_response: SlowResponse) -> Finding {
+fn finding(id: NodeId, slow_response: SlowResponse) -> Finding {
     let text = format!(
         "Broker {id} is slow to respond, so its clients wait: a request took {} or more, compared \
          with {} at the other brokers.",

@@ -121,7 +121,7 @@ pub fn mark_voters_with_findings(facts: &mut ClusterFacts) {
     for voter in &mut facts.quorum.voters {
         voter.may_not_vote = findings
             .iter()
-            .any(|finding| finding.controller == Some(voter.key.id.0));
+            .any(|finding| finding.controller == Some(voter.key.id));
     }
 }
 
@@ -209,7 +209,7 @@ fn add_voter_fault_times(findings: &mut [Finding], quorum: &Quorum<'_>, status: 
     let mut needs_command = !quorum.views.is_empty();
     for finding in findings {
         let mut known_voters = status.voters.iter();
-        let voter = known_voters.find(|voter| Some(voter.id.0) == finding.controller);
+        let voter = known_voters.find(|voter| Some(voter.id) == finding.controller);
         let Some(fault) = voter.and_then(|voter| health::replica_fault(status, voter)) else {
             continue;
         };

@@ -163,7 +163,7 @@ pub(super) fn warn_of_fatal_faults(
 ) {
     for finding in findings {
         let mut members = quorum.members.iter();
-        let Some(member) = members.find(|member| Some(member.id.0) == finding.controller) else {
+        let Some(member) = members.find(|member| Some(member.id) == finding.controller) else {
             continue;
         };
 
@@ -240,7 +240,7 @@ pub(super) fn unreachable_member_finding(
     }
 
     Some(Finding {
-        controller: Some(id.0),
+        controller: Some(id),
         ..Finding::new(
             Check::Unreachable,
             text,

@@ -62,7 +62,7 @@ pub(super) fn member_findings(
         broken_link_finding(quorum, member),
         shared_id_finding(quorum, member),
     ];
-    let id = member.id.0;
+    let id = member.id;
     findings.into_iter().flatten().map(move |finding| Finding {
         controller: finding.controller.or(Some(id)),
         ..finding

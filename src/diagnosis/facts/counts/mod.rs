@@ -13,8 +13,8 @@ use kraftd_core::controller::configs::min_isr::{MinIsr, MinIsrDefaults};
 use kraftd_core::controller::configs::unclean::UncleanElections;
 use kraftd_core::image::diff::{TopicChange, TopicChangeKind};
 use kraftd_core::image::{Broker, Image, Partition, TopicRef, configs};
-use kraftd_core::types::Uuid;
 use kraftd_core::types::ids::DIR_MIGRATING;
+use kraftd_core::types::{NodeId, Uuid};
 
 pub use self::recorder::CountsRecorder;
 use super::by_shape::PARTITION_SHAPES_MAX;
@@ -39,7 +39,7 @@ pub struct Counts {
     /// condition, by topic id.
     counts_by_topic: IndexMap<Uuid, ConditionCounts, FixedState>,
     /// The load of each broker that has replicas, whether it is registered or not.
-    pub brokers: BTreeMap<i32, BrokerLoad>,
+    pub brokers: BTreeMap<NodeId, BrokerLoad>,
     layout: ClusterLayout,
     /// For each risk in replica assignments or topic configs, the names of the topics that have it.
     pub(crate) topics_by_weakness: BTreeMap<Weakness, BTreeSet<Arc<str>>>,
@@ -149,7 +149,7 @@ impl Counts {
                 .filter_map(|id| image.topic_by_id(*id))
                 .collect(),
             Scope::Broker(id) => {
-                let ids = [id];
+                let ids = [id.0];
                 let partitions = image.partitions_possibly_on(&ids);
                 return PartitionSurvey::of(image, partitions, defaults, scope, limit);
             }
@@ -420,7 +420,7 @@ type PartitionGroups<'a> = IndexMap<([u32; 4], Option<usize>), PartitionGroup<'a
 
 /// The load of each broker, by id, while partitions are being counted. It is a hash map for speed,
 /// because every replica causes a lookup.
-type LoadsByBroker = IndexMap<i32, BrokerLoad, FixedState>;
+type LoadsByBroker = IndexMap<NodeId, BrokerLoad, FixedState>;
 
 const fn add_signed(count: &mut usize, delta: isize) {
     *count = count.saturating_add_signed(delta);
@@ -431,7 +431,7 @@ const fn add_signed(count: &mut usize, delta: isize) {
 fn count_replicas(partition: Partition<'_>, loads: &mut LoadsByBroker, weight: isize) {
     let replicas = partition.replicas().iter().zip(partition.directories());
     for (position, (broker, directory)) in replicas.enumerate() {
-        let load = loads.entry(*broker).or_default();
+        let load = loads.entry(NodeId(*broker)).or_default();
         let in_directory = load.replica_count_by_directory.entry(directory.as_u128());
         add_signed(in_directory.or_default(), weight);
         if position == 0 {
@@ -467,18 +467,27 @@ fn count_leader_and_isr(partition: Partition<'_>, loads: &mut LoadsByBroker, wei
     let leader = partition.leader();
     let replicas = partition.replicas();
     if replicas.contains(&leader) {
-        add_signed(&mut loads.entry(leader).or_default().leader_count, weight);
+        add_signed(
+            &mut loads.entry(NodeId(leader)).or_default().leader_count,
+            weight,
+        );
     }
 
     for id in replicas.iter().filter(|id| !partition.isr().contains(id)) {
-        add_signed(&mut loads.entry(*id).or_default().out_of_sync_count, weight);
+        add_signed(
+            &mut loads.entry(NodeId(*id)).or_default().out_of_sync_count,
+            weight,
+        );
     }
     for id in partition
         .removing()
         .iter()
         .filter(|id| replicas.contains(id))
     {
-        add_signed(&mut loads.entry(*id).or_default().leaving_count, weight);
+        add_signed(
+            &mut loads.entry(NodeId(*id)).or_default().leaving_count,
+            weight,
+        );
     }
 
     if let Some(preferred_leader) = replicas.first()
@@ -486,7 +495,7 @@ fn count_leader_and_isr(partition: Partition<'_>, loads: &mut LoadsByBroker, wei
         && leader >= 0
         && partition.isr().contains(preferred_leader)
     {
-        let load = loads.entry(*preferred_leader).or_default();
+        let load = loads.entry(NodeId(*preferred_leader)).or_default();
         add_signed(&mut load.displaced_leader_count, weight);
     }
 }
@@ -591,7 +600,10 @@ mod tests {
             counts.update(&image, MinIsrDefaults::new(&image, Some(2)));
             assert_eq!(counts.total_counts, total, "{record:?}");
             assert_eq!(
-                counts.brokers.get(&1).map_or(0, |it| it.leader_count),
+                counts
+                    .brokers
+                    .get(&NodeId(1))
+                    .map_or(0, |it| it.leader_count),
                 leaders
             );
             let mut fresh = Counts::default();

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kraftd_common::backoff::Backoff;
 use kraftd_common::directory::Directory;
 use kraftd_common::reason::Reason;
-use kraftd_core::types::Instant;
+use kraftd_core::types::{Instant, NodeId};
 
 use super::job::{Outcome, Pace, Task};
 use super::poll::{BrokerPoll, MeasuringWait, PollContext};
@@ -323,7 +323,7 @@ fn sorted_with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
 impl WatchedDirectory {
     fn disk(&self, broker: i32) -> Disk {
         Disk {
-            broker,
+            broker: NodeId(broker),
             total: self.last_description.total,
             free: self.last_description.free,
             rate: self.trend.rate(),
@@ -553,7 +553,12 @@ impl BrokerPoll for DiskPoll {
     fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
         let broker = context.broker;
         let full_disks = self.nearly_full_volumes.iter().cloned();
-        facts.nearly_full_disks = full_disks.map(|disk| Disk { broker, ..disk }).collect();
+        facts.nearly_full_disks = full_disks
+            .map(|disk| Disk {
+                broker: NodeId(broker),
+                ..disk
+            })
+            .collect();
         facts.directory_count = self.directory_count;
         if context.is_active() {
             let volumes = self.volumes(broker, context.now);

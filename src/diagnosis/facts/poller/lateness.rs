@@ -195,25 +195,27 @@ impl LatenessTracker {
         // must be long.
         let rack_of = |id: i32| image.broker(NodeId(id))?.rack.as_deref();
         for slow in &mut slow_followers {
-            let rack = rack_of(slow.broker);
+            let rack = rack_of(slow.broker.0);
             let followers_in_rack = Vec::from_iter(
                 self.samples_by_follower
                     .keys()
                     .filter(|id| rack_of(**id) == rack),
             );
             let is_whole_rack_slow = followers_in_rack.len() > 1
-                && followers_in_rack.iter().all(|id| slow_ids.contains(id));
+                && followers_in_rack
+                    .iter()
+                    .all(|id| slow_ids.contains(&NodeId(**id)));
 
             let follower_and_nearest_ms = self
                 .shortest_round_trip_ms
-                .get(&slow.broker)
+                .get(&slow.broker.0)
                 .zip(self.shortest_round_trip_ms.values().min());
             let is_far = follower_and_nearest_ms.is_some_and(|(follower_ms, nearest_ms)| {
                 *follower_ms >= nearest_ms + DISTANT_EXTRA_ROUND_TRIP_MS
             });
 
             slow.is_distant = rack.is_some()
-                && slow.leaders.iter().all(|id| rack_of(*id) != rack)
+                && slow.leaders.iter().all(|id| rack_of(id.0) != rack)
                 && (is_whole_rack_slow || is_far);
             slow.leaders.truncate(REPORTED_LEADERS_MAX);
         }
@@ -246,8 +248,8 @@ fn confirmed_slowness(broker: i32, mut samples: Vec<&Sample>) -> Option<Slowness
     let is_confirmed =
         late_seconds.len() >= LATE_SECONDS_MIN && outlier_percents(&samples).is_some();
     is_confirmed.then(|| Slowness {
-        broker,
-        leaders: delays_by_leader.into_keys().collect(),
+        broker: NodeId(broker),
+        leaders: delays_by_leader.into_keys().map(NodeId).collect(),
         late_percent: late_percents.follower as i32,
         others_percent: late_percents.others as i32,
         ..Slowness::default()

@@ -454,7 +454,7 @@ impl BrokerPoller {
                 facts.replication = Fact::new(replication, replication_poll.gap(&context));
             }
             metered_broker.outage.update_failures(&mut facts);
-            brokers.insert(broker, facts);
+            brokers.insert(NodeId(broker), facts);
 
             if let Some(response_ms) = metered_broker.polls.responses.slowest_response_ms(&context)
             {

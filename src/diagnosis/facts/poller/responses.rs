@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use kraftd_common::reason::Reason;
-use kraftd_core::types::Instant;
+use kraftd_core::types::{Instant, NodeId};
 
 use super::job::{Outcome, Pace, TICK_MS, Task};
 use super::poll::{BrokerPoll, MeasuringWait, PollContext};
@@ -67,7 +67,7 @@ pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap
             response_ms,
             peer_median_response_ms: peer_median_ms,
         });
-        brokers.entry(*id).or_default().slow_response = Fact::Known(slow_response);
+        brokers.entry(NodeId(*id)).or_default().slow_response = Fact::Known(slow_response);
     }
 }
 

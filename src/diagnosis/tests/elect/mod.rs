@@ -296,7 +296,7 @@ fn fenced_broker_that_runs_is_awaited() {
         .cluster
         .facts
         .brokers
-        .entry(1)
+        .entry(NodeId(1))
         .or_default()
         .controllers_property_if_cut_off = Some(String::new());
     assert_eq!(

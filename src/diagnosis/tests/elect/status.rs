@@ -18,7 +18,7 @@ fn status_guesses_the_last_replica_in_sync_and_never_a_new_one() {
     ] {
         let remedy = cluster.last_remedy();
         assert!(
-            matches!(remedy.action, Action::ElectUnclean(_, it) if it == id),
+            matches!(remedy.action, Action::ElectUnclean(_, it) if it == NodeId(id)),
             "{remedy:?}"
         );
         assert_eq!(remedy.may_lose, may_lose);
@@ -26,7 +26,7 @@ fn status_guesses_the_last_replica_in_sync_and_never_a_new_one() {
         assert_eq!(
             it.remedies
                 .iter()
-                .any(|it| it.action == Action::StartBroker(3)),
+                .any(|it| it.action == Action::StartBroker(NodeId(3))),
             id != 3
         );
         cluster.change_broker(id, 1, 0);

@@ -347,7 +347,7 @@ fn filling_disk_has_its_forecast_and_explains_the_crash() {
     watch.expect("broker-down", "Its disk with /data was 99 % full");
     watch.cluster.change_broker(1, -1, 0);
     watch.run(10, &CALM);
-    assert_eq!(watch.cluster.facts.nearly_full_disk(1), None);
+    assert_eq!(watch.cluster.facts.nearly_full_disk(NodeId(1)), None);
 }
 
 #[test]

@@ -22,7 +22,9 @@ fn watch_of_large_topic(is_reassignment: bool) -> Watch {
 /// What kraftd says about the progress of broker 3.
 fn progress(watch: &Watch, is_reassignment: bool) -> Option<String> {
     let cluster = &watch.cluster;
-    let progress = cluster.facts.progress(&cluster.image, 3, is_reassignment);
+    let progress = cluster
+        .facts
+        .progress(&cluster.image, NodeId(3), is_reassignment);
     progress.map(describe_progress)
 }
 

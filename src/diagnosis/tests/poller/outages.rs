@@ -47,7 +47,7 @@ fn any_response_ends_all_failures_of_the_port() {
     watch.run(6, &LISTENING);
 
     assert!(!watch.problems().contains(&"broker-down"));
-    let broker = &watch.cluster.facts.brokers[&2];
+    let broker = &watch.cluster.facts.brokers[&NodeId(2)];
     assert_eq!((broker.replication.gap(), broker.disks.gap()), (None, None));
 }
 
@@ -56,7 +56,7 @@ fn outage_shows_its_latest_cause() {
     let mut watch = after_refusals();
     watch.run(6, &HANGING);
 
-    let gap = watch.cluster.facts.brokers[&2].replication.gap();
+    let gap = watch.cluster.facts.brokers[&NodeId(2)].replication.gap();
     assert_eq!(gap, Some(&port_failure(PortSymptom::Silent)));
 }
 
@@ -75,7 +75,7 @@ fn outcome_from_before_an_unfencing_is_ignored() {
     let outcome = job.task.failed(port_failure(PortSymptom::Refuses));
     watch.poller.handle_outcome(job, outcome, present);
 
-    let settings = &watch.poller.facts(present)[&2].settings;
+    let settings = &watch.poller.facts(present)[&NodeId(2)].settings;
     assert_eq!(settings.gap(), Some(&Reason::NotAsked));
 }
 
@@ -106,7 +106,7 @@ fn local_and_reported_measurements_end_with_the_run_of_their_broker() {
         };
         facts.merge_current_measurements(local, &watch.cluster.image);
 
-        let brokers = [1, 2, 3].map(|id| &facts.brokers[&id]);
+        let brokers = [1, 2, 3].map(|id| &facts.brokers[&NodeId(id)]);
         let has_disks = brokers.map(|broker| broker.disks.value().is_some());
         let has_settings = brokers.map(|broker| broker.settings.value().is_some());
         assert_eq!(has_disks, [true, false, false]);

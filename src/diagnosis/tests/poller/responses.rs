@@ -16,7 +16,10 @@ const PAUSING: Model = Model {
 fn pausing_broker_is_named_until_it_responds_promptly_again() {
     let mut watch = Watch::new("---");
     assert_eq!(watch.run(20, &PAUSING), ["broker-unresponsive"]);
-    assert_eq!(watch.cluster.finding("broker-unresponsive").brokers, [2]);
+    assert_eq!(
+        watch.cluster.finding("broker-unresponsive").brokers,
+        [NodeId(2)]
+    );
 
     // A command gets the same from the leader's report.
     let reported = report::encode(&watch.cluster.facts.brokers, 90);
@@ -74,7 +77,7 @@ fn stall_of_this_process_blames_no_broker() {
 
     assert_eq!(watch.run(1, &CALM), NONE);
     assert_eq!(
-        watch.cluster.facts.brokers[&3].slow_response,
+        watch.cluster.facts.brokers[&NodeId(3)].slow_response,
         Fact::Known(None)
     );
 }

@@ -259,7 +259,7 @@ impl ClientView {
         if self.is_denied() {
             let denial = Fact::Missing(Reason::Denied(Permission::DescribeCluster));
             let ids = self.image.brokers().keys();
-            self.limits.hidden_topic_counts = ids.map(|id| (id.0, denial.clone())).collect();
+            self.limits.hidden_topic_counts = ids.map(|id| (*id, denial.clone())).collect();
             self.limits.brokers_without_topic_list.clear();
             return Ok(());
         }
@@ -276,7 +276,7 @@ impl ClientView {
 
         let ids = self.image.brokers().keys();
         let limits = &mut self.limits;
-        limits.hidden_topic_counts = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
+        limits.hidden_topic_counts = ids.map(|id| (*id, self.hidden.count(*id))).collect();
         limits.brokers_without_topic_list = self.hidden.without_list();
         if limits.knows_acls
             && limits.may_describe_all_topics.is_none()

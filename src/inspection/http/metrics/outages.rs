@@ -51,7 +51,7 @@ pub(super) fn write(out: &mut Text, facts: &Facts, findings: &[Finding]) {
     let active =
         brokers.filter(|broker| broker.is_active() && metadata.image.partition_count() > 0);
     let unmeasured = active.filter(|broker| {
-        let known = cluster.brokers.get(&broker.id.0);
+        let known = cluster.brokers.get(&broker.id);
         known.is_none_or(|known| known.disks.gap().is_some() || known.replication.gap().is_some())
     });
 

@@ -45,7 +45,7 @@ fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
 fn inherited_lines(page: &Page<'_>, filter: &Filter) -> Vec<Line> {
     let scope = match (&filter.topic, filter.broker) {
         (Some(name), None) if page.image.topic_by_name(name).is_some() => Scope::Topic(name),
-        (None, Some(id)) if page.image.broker(NodeId(id)).is_some() => Scope::Broker(id),
+        (None, Some(id)) if page.image.broker(NodeId(id)).is_some() => Scope::Broker(NodeId(id)),
         _ => return Vec::new(),
     };
     let of_kinds = Filter {

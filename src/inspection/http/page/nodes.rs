@@ -259,7 +259,7 @@ fn is_demoted(page: &Page<'_>, id: NodeId) -> bool {
 fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
     let problems = || {
         let all = page.verdict.iter().flat_map(Verdict::problems);
-        all.filter(|problem| problem.brokers == [id.0])
+        all.filter(|problem| problem.brokers == [id])
     };
     let has_problem = |check| problems().any(|problem| problem.check == check);
 
@@ -282,7 +282,7 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
 
 /// The registered brokers and those that still have replicas; active ones last.
 pub(super) fn brokers(page: &Page<'_>, size: Size) -> Html {
-    let assigned = page.metadata.counts.brokers.keys().copied().map(NodeId);
+    let assigned = page.metadata.counts.brokers.keys().copied();
     let ids = page.image.brokers().keys().copied().chain(assigned);
     let sorted: BTreeSet<_> = ids.map(|id| (broker_state(page, id), id)).collect();
 
@@ -310,7 +310,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
     let id = page.query.read("name", str::parse)?;
     let id: i32 = id.ok_or_else(|| Error::invalid("'name' is missing."))?;
 
-    let scope = Scope::Broker(id);
+    let scope = Scope::Broker(NodeId(id));
     let subject = Subject {
         scope,
         ..page.facts.seen.subject()
@@ -359,7 +359,7 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
 
     let metadata = page.metadata;
     page.image.broker(id).filter(|broker| broker.is_active())?;
-    let (bound, since) = match metadata.timeline.last_state_event(id.0) {
+    let (bound, since) = match metadata.timeline.last_state_event(id) {
         Some((time, _)) => ("", time),
         None => ("≥ ", metadata.timeline.start()?.1),
     };
@@ -389,7 +389,7 @@ fn disk(page: &Page<'_>, id: NodeId) -> Option<Reading> {
         return None;
     }
 
-    let disks = page.cluster.brokers.get(&id.0)?.disks.value()?;
+    let disks = page.cluster.brokers.get(&id)?.disks.value()?;
     let fullest = disks.iter().max_by_key(|disk| disk.percent())?;
     Some(Reading {
         words: format!("{} %", fullest.percent()),
@@ -405,7 +405,7 @@ fn directories(page: &Page<'_>, broker: &Broker) -> Option<Reading> {
         return None;
     }
 
-    let load = page.metadata.counts.brokers.get(&broker.id.0);
+    let load = page.metadata.counts.brokers.get(&broker.id);
     let offline = load.map_or(0, |load| load.offline_directory_count(broker));
     let words = match offline {
         // The overview has space only for a failure, and stale metadata can prove only that.
@@ -426,8 +426,8 @@ fn state_details(page: &Page<'_>, id: NodeId, label: &str) -> Option<(String, Op
         return None;
     }
 
-    let (time, event) = page.metadata.timeline.last_state_event(id.0)?;
-    let words = page.facts.seen.subject().describe_event(id.0, event);
+    let (time, event) = page.metadata.timeline.last_state_event(id)?;
+    let words = page.facts.seen.subject().describe_event(id, event);
 
     // An event such as "was fenced" would only repeat the label.
     let is_repetition = words.ends_with(label) || label == SHUTTING_DOWN;
@@ -453,7 +453,7 @@ fn describe_broker(page: &Page<'_>, id: NodeId, values: &mut Values<'_>) {
         values.add(format_args!("{label}{words}"));
     }
 
-    if let Some(load) = page.metadata.counts.brokers.get(&id.0) {
+    if let Some(load) = page.metadata.counts.brokers.get(&id) {
         values.number(load.leader_count);
         values.number(load.replica_count());
     }
@@ -470,7 +470,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Html; 12] {
     let status = &page.facts.status;
     let broker = page.image.broker(id);
     let loads = &page.metadata.counts.brokers;
-    let load = loads.get(&id.0).cloned().unwrap_or_default();
+    let load = loads.get(&id).cloned().unwrap_or_default();
     let (severity, label) = broker_state(page, id);
 
     let age = if page.is_past() {

@@ -136,7 +136,7 @@ fn unseen_failure(page: &Page<'_>, finding: &Finding) -> Option<Html> {
     let [id] = finding.brokers[..] else {
         return None;
     };
-    if BrokerPhase::of(page.image.broker(NodeId(id))) != BrokerPhase::Fenced {
+    if BrokerPhase::of(page.image.broker(id)) != BrokerPhase::Fenced {
         return None;
     }
 
@@ -277,7 +277,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Html {
 /// What `kraftd can-stop --node` prints. Nothing for an earlier state.
 pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Html {
     let question = Question {
-        nodes: Nodes::Ids(&[id]),
+        nodes: Nodes::Ids(&[NodeId(id)]),
         is_permanent: false,
         allows_unavoidable: false,
         min_isr: None,

@@ -9,7 +9,7 @@ use kraftd_core::records::{
     RemoveTopicRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord,
 };
 use kraftd_core::types::features::ELR_VERSION;
-use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
+use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
 use kraftd_diagnosis::Scope;
 use kraftd_storage::reader::log_path;
 
@@ -275,7 +275,11 @@ fn feature_level_is_listed_in_each_scope_unless_it_is_the_first() {
     ];
     for (change, summary) in cases {
         let log = Log::with(change);
-        for scope in [Scope::Cluster, Scope::Topic("orders"), Scope::Broker(1)] {
+        for scope in [
+            Scope::Cluster,
+            Scope::Topic("orders"),
+            Scope::Broker(NodeId(1)),
+        ] {
             assert_eq!(log.shown(scope), [summary]);
         }
     }
@@ -365,7 +369,7 @@ fn only_a_large_new_topic_is_listed() {
     log.append(60, topic("smaller", 0x4000, large - 1));
     log.append(60, [retention(6)]);
     assert_eq!(log.shown(Scope::Cluster)[1..], [created]);
-    assert_eq!(log.shown(Scope::Broker(2)), [created]);
+    assert_eq!(log.shown(Scope::Broker(NodeId(2))), [created]);
 
     let in_transaction = |end: Record| {
         let begin = vec![BeginTransactionRecord::default().into()];
@@ -423,12 +427,18 @@ fn scope_has_its_own_changes_and_the_defaults_that_apply() {
 
     assert_eq!(log.shown(Scope::Topic("orders")), [size, acl]);
     assert_eq!(log.shown(Scope::Topic("billing")), [size]);
-    assert_eq!(log.shown(Scope::Broker(1)), [of_broker, connections, size]);
-    assert_eq!(log.shown(Scope::Broker(2)), [connections, size]);
+    assert_eq!(
+        log.shown(Scope::Broker(NodeId(1))),
+        [of_broker, connections, size]
+    );
+    assert_eq!(log.shown(Scope::Broker(NodeId(2))), [connections, size]);
 
     let log = Log::with([delete_orders()]);
-    assert_eq!(log.shown(Scope::Broker(2)), ["topic orders deleted"]);
-    assert!(log.shown(Scope::Broker(3)).is_empty());
+    assert_eq!(
+        log.shown(Scope::Broker(NodeId(2))),
+        ["topic orders deleted"]
+    );
+    assert!(log.shown(Scope::Broker(NodeId(3))).is_empty());
 }
 
 #[test]

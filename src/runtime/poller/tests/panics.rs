@@ -50,7 +50,7 @@ fn panic_is_the_outcome_of_a_job() {
         loop {
             running.tick(|| (image.clone(), None), 90).await;
             let brokers = running.poller.facts(running.present(&image, None, 90));
-            if brokers[&1].disks.gap() == Some(&panic) {
+            if brokers[&NodeId(1)].disks.gap() == Some(&panic) {
                 break;
             }
         }
