@@ -16,9 +16,9 @@
 )]
 
 mod commands;
-mod in_turn;
 mod mutants;
 mod planted;
+mod release;
 mod stage;
 mod stages;
 mod suites;
@@ -32,7 +32,7 @@ use commands::Outcome;
 fn dispatch(words: &[&str]) -> Outcome {
     match words {
         ["stages", name, plan @ ..] => stages::run(name, plan),
-        ["in-turn", name, stages @ ..] => in_turn::run(name, stages),
+        ["in-turn", name, stages @ ..] => release::run(name, stages),
         ["filtered", program, arguments @ ..] => stage::run_filtered(program, arguments),
         ["system-tests"] => system::run(),
         ["planted", bugs @ ..] => planted::search(bugs),
