@@ -124,7 +124,7 @@ fn secure(cluster: &mut Cluster) {
 #[runs::as_benchmark]
 fn bench_waits_of_a_producer() {
     let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
-    let kills = variable("KILLS").map_or(20, |it| it.parse().expect("a number"));
+    let kills = variable("ROUNDS").map_or(20, |it| it.parse().expect("a number"));
     let suite = ["kraftd", "floor", "java", "secure", "3.9"].map(|name| (name.to_owned(), name));
     let report = Scenarios::select(suite, |_| true).play_in_turn(|scenario| {
         let kind = match scenario {

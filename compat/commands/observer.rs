@@ -1,5 +1,5 @@
 //! `kraftd observe` beside a quorum of Java controllers, while topics change, leaders are killed
-//! and the observer restarts. `KRAFTD_OBSERVER_SECONDS` selects the long form: at least that time,
+//! and the observer restarts. `COMPAT_SECONDS` selects the long form: at least that time,
 //! 20 leader changes and 3 restarts.
 
 use std::collections::BTreeSet;
@@ -227,8 +227,7 @@ impl Scenario {
 }
 
 fn observe_java(release: Release, voters: Voters) {
-    let seconds =
-        std::env::var("KRAFTD_OBSERVER_SECONDS").map_or(0, |it| it.parse().expect("a number"));
+    let seconds = std::env::var("COMPAT_SECONDS").map_or(0, |it| it.parse().expect("a number"));
     let kills_min = if seconds > 0 { 20 } else { 1 };
     let mut scenario = Scenario::start(release, voters);
     let mut observer = scenario.observe();

@@ -45,10 +45,10 @@ fn broker_that_answers_is_not_fenced_until_it_freezes() {
     cluster[leader].until_says(FENCING);
 }
 
-/// `FREEZES` sets the number of freezes. All timeouts are Kafka's defaults.
+/// `ROUNDS` sets the number of freezes. All timeouts are Kafka's defaults.
 #[runs::with_suite]
 fn freezes_of_the_active_controller_fence_no_broker() {
-    let freezes = std::env::var("FREEZES").map_or(5, |text| text.parse().expect("a number"));
+    let freezes = std::env::var("ROUNDS").map_or(5, |text| text.parse().expect("a number"));
     let protocols = [("plaintext", None), ("sasl-ssl", Some(Protocol::Scram))];
     let suite = protocols.map(|(name, protocol)| (format!("freezes/{name}"), protocol));
 

@@ -15,10 +15,10 @@ fn brokers_that_stop_with_the_controllers_end_cleanly() {
     stop_everything(&mut cluster, SKEW);
 }
 
-/// `STOPS` sets the number of stops.
+/// `ROUNDS` sets the number of stops.
 #[runs::with_suite]
 fn every_stop_of_everything_is_clean() {
-    let stops = std::env::var("STOPS").map_or(2, |text| text.parse().expect("a number"));
+    let stops = std::env::var("ROUNDS").map_or(2, |text| text.parse().expect("a number"));
     let suite = [1, 3].map(|voters| (format!("stops/{voters}-voters"), voters));
 
     let report = Scenarios::select(suite, |_| true).play_in_turn(|voters| {

@@ -1,4 +1,4 @@
-//! `CUTS` power cuts in a row under a transactional producer, with Kafka's default settings.
+//! `ROUNDS` power cuts in a row under a transactional producer, with Kafka's default settings.
 
 use std::collections::BTreeSet;
 
@@ -117,7 +117,7 @@ fn play(cluster: &mut Powered, number: u32) -> Vec<String> {
 
 #[runs::with_suite]
 fn cuts_in_a_row_lose_nothing_to_a_late_answer() {
-    let count = std::env::var("CUTS").map_or(2, |text| text.parse().expect("a number"));
+    let count = std::env::var("ROUNDS").map_or(2, |text| text.parse().expect("a number"));
     let mut cluster = Powered::launch(Kind::under_test(), &[]);
     for (topic, min_isr) in TOPICS.split(',').zip(1..) {
         let setting = format!("min.insync.replicas={min_isr}");

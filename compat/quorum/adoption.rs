@@ -1,5 +1,5 @@
 //! The slow way to switch, beside Java: observe a broker's directory, rehearse, run a voter that
-//! avoids leading, let it lead with `COMPAT=full`, and go back. `ADOPTION_SECONDS` selects the long
+//! avoids leading, let it lead with `COMPAT=full`, and go back. `COMPAT_SECONDS` selects the long
 //! form: at least that time, and 30 lost leaders. `KAFKA` selects the release.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -230,7 +230,7 @@ impl Loaded {
 
 #[runs::in_ci]
 fn steps_lead_from_a_directory_to_a_leader_and_back() {
-    let seconds = std::env::var("ADOPTION_SECONDS").map_or(0, |it| it.parse().expect("a number"));
+    let seconds = std::env::var("COMPAT_SECONDS").map_or(0, |it| it.parse().expect("a number"));
     let start = now();
     // A segment must hold the changes of all partitions.
     let segment = format!(

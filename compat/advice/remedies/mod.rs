@@ -333,10 +333,10 @@ impl Drill {
     }
 }
 
-/// `KILLS` times. kraftd does not fence at once here, which would hide a wrong yes.
+/// `ROUNDS` times. kraftd does not fence at once here, which would hide a wrong yes.
 #[runs::with_suite]
 fn no_yes_after_a_kill() {
-    let kills = std::env::var("KILLS")
+    let kills = std::env::var("ROUNDS")
         .ok()
         .and_then(|it| it.parse().ok())
         .unwrap_or(20);
