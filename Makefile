@@ -1,12 +1,12 @@
 # The only entry point, for people and for CI. `make` prints the everyday targets, and
 # `make help-all` all of them: the text after `##` is a target's line, and `##@` begins a group.
-# docs/testing.md explains the tests.
+# docs/testing.md explains the tests, and protocol-tests/tasks/suites/table.rs lists all suites.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 export CLIPPY_CONF_DIR := $(CURDIR)/protocol-tests/lint
 # The release whose schemas, levels and keys kraftd implements.
 REFERENCE := 4.4.0
-# The release of the brokers, tools and Java controllers in the system tests and the runbooks.
+# The release of the brokers, tools and Java controllers in the system tests.
 export KAFKA ?= $(REFERENCE)
 # Some shells export the user's group under this name. Only the command line may set it.
 GROUP :=
@@ -55,7 +55,7 @@ demo: needs/$(BUILDING)+java+maven ## kraftd with real Kafka brokers: a failover
 # In a plan of stages, each quoted lane runs beside the others until the word `then`. The unit
 # tests compute, while the others mostly wait for processes.
 .PHONY: test
-test: needs/$(WITH_KAFKA)+python+openssl $(TASKS) ## the tests without Java, and the main system tests with real Kafka 4.4 (T=filter)
+test: needs/$(WITH_KAFKA)+openssl $(TASKS) ## the tests without Java, and the main system tests with real Kafka 4.4 (T=filter)
 	@$(TASKS) stages $@ 'test-build' 'test-jars' \
 	  then 'unit; $(if $(T),,sim-seeds)' 'protocol; system-tests GROUP=test'
 
@@ -72,21 +72,11 @@ CRATE ?= $(if $(MODULE),$(foreach name,core diagnosis network security config st
 unit: needs/$(BUILDING) $(TASKS) ## only the unit tests (T=raft:: or CRATE=storage builds only that crate)
 	$(TASKS) filtered cargo test --no-fail-fast $(addprefix --package kraftd-,$(CRATE)) --lib -- $(FILTER)
 
-# These suites have programs of their own. All others are in the program `compat`.
-SCRIPTED_SUITES := kafka-suite kerberos runbooks prometheus deployments
-
 .PHONY: system-tests
-ifneq ($(filter $(SCRIPTED_SUITES),$(S)),)
-ifneq ($(LIST),)
-$(error LIST cannot list S=$(S): that suite has a program of its own)
-endif
-system-tests: $(addprefix system-tests-,$(S))
-else
 system-tests: export PATH := $(PATH):$(CURDIR)/target/kubernetes/bin
-system-tests: needs/$(WITH_KAFKA)+openssl$(if $(STRIMZI),+kubernetes) $(TASKS) ## system tests with real Kafka (S=suite T=filter KAFKA=3.9.2; LIST=1 only lists them)
+system-tests: needs/$(WITH_KAFKA)+openssl$(if $(STRIMZI),+kubernetes) $(TASKS) ## system tests with real Kafka (S=suite,suite T=filter KAFKA=3.9.2; LIST=1 only lists them)
 	@compat/jars.sh $(REFERENCE) $(KAFKA)
 	@$(TASKS) system-tests
-endif
 
 FAST_SIM := $(OPTIMISING) test --test sim --
 
@@ -164,61 +154,9 @@ help-all: ## also the long suites, and the targets for maintainers
 
 ##@ Before a release
 
-# ALL has a short form of each suite, and SOAK the variants. The seed 3 of the random comparison
-# has other levels and configs than that of CI.
-ALL := test ci upgrade rustdoc macos sim-fixed 'model-comparison STEPS=4' power \
-  'system-tests S=differential T=::random_requests COUNT=2000 SEED=3' \
-  'system-tests S=differential T=kafka_3 COUNT=2000 SEED=$(FRESH_SEED) KAFKA=3.9.2' \
-  'system-tests GROUP=long' \
-  'system-tests S=chaos GROUP=suite TIME=120 JAVA_VOTER=1' \
-  'system-tests S=broker_metadata GROUP=ci,suite SEEDS=5 COUNT=800' \
-  'system-tests S=java_comparison T=differences' \
-  'system-tests S=config_errors T=aged/led/at-once' \
-  'system-tests S=advice T=each_kind_of' \
-  'system-tests S=outages GROUP=suite' \
-  'system-tests S=monitoring T=kraftd/outage' \
-  'system-tests S=procedure_errors T=switch/' \
-  'system-tests S=procedure_errors T=four_stages KAFKA=3.9.2' \
-  'system-tests S=runbooks' \
-  'system-tests S=platforms GROUP=ci STRIMZI=full COMPAT_THREADS=1' \
-  'system-tests S=kerberos' \
-  'system-tests S=power_cuts T=series CUTS=2' \
-  page package 'system-tests S=deployments' 'system-tests S=arm64'
-
-SOAK := 'system-tests S=kafka-suite' sim-long model-comparison planted growth \
-  'system-tests S=differential T=::random_requests COUNT=5000 SEED=$(FRESH_SEED)' \
-  diff-jdks \
-  'system-tests GROUP=test,ci,long COMPAT=full' \
-  'system-tests S=chaos GROUP=suite TIME=1800' \
-  'system-tests S=chaos GROUP=suite TIME=1800 JAVA_VOTER=1' \
-  'bench WHAT=sick' \
-  'system-tests S=commands T=observer:: KRAFTD_OBSERVER_SECONDS=600 COMPAT_THREADS=1' \
-  'system-tests S=quorum T=adoption:: COMPAT=full ADOPTION_SECONDS=1800' \
-  'system-tests S=config_errors,java_comparison,advice,procedure_errors,power_cuts GROUP=suite' \
-  'system-tests S=broker_metadata GROUP=ci,suite SEEDS=20' \
-  'system-tests S=advice T=advice::remedies COMPAT_CONTROLLER=java' \
-  'system-tests S=outages,monitoring GROUP=suite COMPAT=full' \
-  'system-tests GROUP=promises KAFKA=3.9.2' \
-  'system-tests S=brokers,files,quorum,secure GROUP=test KAFKA=4.2.2' \
-  'system-tests S=brokers,files,quorum,secure GROUP=test KAFKA=4.3.2' \
-  'system-tests S=false_alarms GROUP=long KAFKA=3.9.2' \
-  'system-tests S=prometheus KAFKA=3.9.2' \
-  'upgrade KAFKA=3.9.2' \
-  'system-tests S=advice GROUP=suite KILLS=3 KAFKA=3.9.2' \
-  'system-tests S=runbooks KAFKA=3.9.2' \
-  'system-tests S=quorum T=adoption:: COMPAT=full KAFKA=3.9.2' \
-  'system-tests S=broker_metadata GROUP=ci,suite SEEDS=20 KAFKA=3.9.2' \
-  'system-tests S=config_errors,monitoring,procedure_errors GROUP=suite KAFKA=3.9.2' \
-  'system-tests S=outages GROUP=suite COMPAT=full KAFKA=3.9.2' \
-  'system-tests S=power_cuts GROUP=suite CUTS=3 KAFKA=3.9.2'
-
 .PHONY: test-all
-test-all: needs/$(BUILDING) $(TASKS) ## CI, then a short form of each other suite; continues where it stopped (FRESH=1 starts anew)
-	@$(TASKS) in-turn $@ $(ALL)
-
-.PHONY: soak
-soak: needs/$(BUILDING) $(TASKS) ## the long durations and counts, and Kafka 3.9; takes hours, and continues like test-all
-	@$(TASKS) in-turn $@ $(SOAK)
+test-all: needs/$(BUILDING) $(TASKS) ## all suites and benchmarks, in parts of at most 90 minutes; continues where it stopped (PART=n; LIST=1 only lists them; FRESH=1 starts anew)
+	@$(TASKS) test-all
 
 .PHONY: audit
 audit: needs/cargo-audit ## check Cargo.lock against RustSec's advisories; needs cargo-audit and the network
@@ -230,18 +168,9 @@ audit: needs/cargo-audit ## check Cargo.lock against RustSec's advisories; needs
 protocol: needs/$(BUILDING) $(TASKS) ## protocol-tests: the program, recorded traffic, Raft's traces and the rules of the tree (T=filter)
 	$(TASKS) filtered cargo test --test protocol -- --test-threads=8 $(FILTER)
 
-.PHONY: sim-short
-sim-short: needs/$(BUILDING) ## the simulation of CI: 44 seeds, and each script once
-	nice -n 19 cargo test --test sim -- --short
-
 .PHONY: sim-fixed
-sim-fixed: needs/$(BUILDING) ## the simulation: 260 seeds and each script twice, which must show every expected event (HASHES=1)
-	$(FAST_SIM) --fixed $(if $(HASHES),--hashes)
-
-.PHONY: sim-long
-sim-long: needs/$(BUILDING) ## the simulation: 50,000 seeds, and 200 of each script
-	$(FAST_SIM) --seeds 50000
-	$(FAST_SIM) --per-script 200
+sim-fixed: needs/$(BUILDING) ## the simulation: 260 seeds and each script twice or SEEDS=n times, which must show every expected event (HASHES=1)
+	$(FAST_SIM) $(if $(SEEDS),--per-script "$(SEEDS)",--fixed) $(if $(HASHES),--hashes)
 
 .PHONY: planted
 planted: needs/$(BUILDING)+patch $(TASKS) ## the tests must find each bug in protocol-tests/sim/planted.patch (BUGS="n m")
@@ -288,21 +217,20 @@ diff-jdks: needs/$(BUILDING) ## random certificate chains, judged by kraftd, JDK
 # Cargo calls the wrapper only for the own crates, so the dependencies of the debug build serve as they are.
 FUZZ_FLAGS := --cfg fuzzing -Cpasses=sancov-module \
   $(addprefix -Cllvm-args=-sanitizer-coverage-,level=3 inline-8bit-counters pc-table trace-compares)
+FUZZED_PARSERS = $(shell awk -F'"' '/^ +target/ {print $$2}' protocol-tests/fuzz/main.rs)
 
 .PHONY: fuzz
-fuzz: needs/$(BUILDING) ## libFuzzer on one parser, with seeds from fixtures/ (T=certificates SECS=60); needs a C++ compiler
+fuzz: needs/$(BUILDING) ## libFuzzer on each parser for TIME=60 seconds, with seeds from fixtures/ (T=certificates); needs a C++ compiler
 	@mkdir -p target/fuzz
 	@# A build script is not linked with libFuzzer, so it must not get these flags.
 	@printf '%s\n' '#!/bin/sh' 'case "$$3" in build_script_*) exec "$$@";; esac' \
 	  'exec "$$@" $(FUZZ_FLAGS)' >target/fuzz/rustc && chmod +x target/fuzz/rustc
 	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/target/fuzz/rustc cargo build --example fuzz --features fuzz
 	cp -f target/debug/examples/fuzz target/fuzz/fuzzer
-	name=$(or $(T),certificates); FUZZ=$$name CORPUS=target/fuzz/$$name target/fuzz/fuzzer target/fuzz/$$name \
-	  -max_total_time=$(or $(SECS),60) -timeout=10 -artifact_prefix=target/fuzz/$$name-
-
-.PHONY: mutants
-mutants: needs/$(BUILDING)+cargo-mutants $(TASKS) ## the share of random mutants that tests without Java catch; takes hours (COUNT=150 SEED=n)
-	@$(TASKS) mutants $(or $(COUNT),150) $(SEED)
+	for name in $(or $(FILTER),$(FUZZED_PARSERS)); do \
+	  FUZZ=$$name CORPUS=target/fuzz/$$name target/fuzz/fuzzer target/fuzz/$$name \
+	    -max_total_time=$(or $(TIME),60) -timeout=10 -artifact_prefix=target/fuzz/$$name-; \
+	done
 
 .PHONY: rustdoc
 rustdoc: needs/$(BUILDING) ## the documentation of the code
@@ -324,6 +252,10 @@ macos: needs/$(BUILDING)+rust-macos ## type-check the program for macOS
 release: needs/$(BUILDING) ## the optimised binary and its size
 	cargo build --release
 	@ls -lh target/release/kraftd | awk '{print $$9, $$5}'
+
+.PHONY: mutants
+mutants: needs/$(BUILDING)+cargo-mutants $(TASKS) ## the share of random mutants that tests without Java catch; takes hours (COUNT=150 SEED=n)
+	@$(TASKS) mutants $(or $(COUNT),150) $(SEED)
 
 .PHONY: fixtures
 fixtures: needs/java+maven ## record fixtures/ again from real Kafka processes (WHAT=storage|answers|quotas|directories|full|example|batches|traffic|quorum|records|config|levels|authorizer|oauth|tls|secure|log-ends|diverged|mistakes|manifest)
@@ -357,8 +289,10 @@ ci-jars:
 	compat/classes.sh $(KAFKA)
 	compat/kafka-suite/run-suite --prepare
 
-# Unlike `make sim`, this needs no optimised build.
-.PHONY: sim-seeds
+# Unlike `make sim`, these need no optimised build. The first plays 44 seeds, and each script once.
+.PHONY: sim-short sim-seeds
+sim-short: needs/$(BUILDING)
+	nice -n 19 cargo test --test sim -- --short
 sim-seeds: needs/$(BUILDING)
 	nice -n $(or $(NICE),0) cargo test --test sim -- --seeds $(or $(SEEDS),12) --from $(or $(FROM),1)
 
@@ -385,33 +319,7 @@ all-features: needs/$(BUILDING)+linters+packages
 patch-applies:
 	patch --dry-run --quiet --force -p1 -i protocol-tests/sim/planted.patch
 
-# The suites of `make system-tests` that have programs of their own.
-
-# CI runs a selection with the debug binary. All tests together need the optimised one.
-.PHONY: $(addprefix system-tests-,$(SCRIPTED_SUITES))
-system-tests-kafka-suite: needs/$(WITH_KAFKA)+python $(if $(filter ci,$(GROUP)),debug,optimised)
-	@compat/suite.sh $(if $(filter ci,$(GROUP)),target/debug/kraftd quick.txt,target/optimised/kraftd handed.txt)
-
-system-tests-kerberos: needs/$(WITH_KAFKA) $(TASKS)
-	compat/kerberos/run.sh $(TASKS) filtered cargo test --features gssapi --test kerberos -- $(FILTER)
-
-system-tests-runbooks: needs/$(WITH_KAFKA)+python+openssl debug
-	compat/jars.sh $(REFERENCE) $(KAFKA)
-	python3 -B compat/operations/runbooks.py $(FILTER)
-
-system-tests-prometheus: needs/$(WITH_KAFKA)+python+packages debug
-	compat/jars.sh $(REFERENCE) $(KAFKA)
-	python3 -B compat/operations/monitoring.py target/debug/kraftd $(FILTER)
-
-system-tests-deployments: needs/java+maven+python+pyyaml
-	compat/jars.sh $(REFERENCE)
-	python3 -B compat/operations/deployments.py $(FILTER)
-
 # Programs that other targets need.
-
-.PHONY: debug
-debug: needs/$(BUILDING)
-	cargo build --bin kraftd --example generate
 
 # The copies stay optimised when the next debug build replaces the originals.
 .PHONY: optimised
@@ -428,5 +336,5 @@ target/previous/$(PREVIOUS_RELEASE): | needs/$(BUILDING)
 	  $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).debug-assertions=false) build --bin kraftd --example generate
 	mv target/debug/kraftd $@
 
-$(TASKS): $(wildcard protocol-tests/tasks/*.rs) | needs/$(BUILDING)
+$(TASKS): $(wildcard protocol-tests/tasks/*.rs protocol-tests/tasks/*/*.rs) .ci/seed | needs/$(BUILDING)
 	@mkdir -p target && rustc --edition 2024 -o $@ protocol-tests/tasks/main.rs

@@ -36,6 +36,11 @@
 #   FLOOR=program           another build of the server that only writes, syncs and responds
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+# Commas separate the words of a list too, because they need no quotes.
+for name in WHAT SCALE VOTERS BROKERS LOADS MAKES; do
+  words=${!name:-}
+  declare "$name=${words//,/ }"
+done
 for name in SCALE VOTERS BROKERS REPEATS IDLE_SECONDS CREATES ROUNDS TOPICS SECONDS_EACH; do
   if [[ $name =~ SCALE|VOTERS|BROKERS ]]; then
     pattern='^[0-9 ]+$' expected='numbers in digits only, separated by spaces'

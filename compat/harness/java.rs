@@ -32,7 +32,7 @@ pub(crate) fn example(name: &str) -> PathBuf {
 /// The ends of the range of releases that kraftd supports.
 pub(crate) const OLDEST: &str = "3.9.2";
 const NEWEST: &str = "4.4.0";
-/// The values of `KAFKA`. Those between the ends serve only the system tests that `make soak`
+/// The values of `KAFKA`. Those between the ends serve only the system tests that `make test-all`
 /// names.
 const RELEASES: [&str; 4] = [OLDEST, "4.2.2", "4.3.2", NEWEST];
 

@@ -4,9 +4,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export PATH=$PATH:/usr/sbin
-for tool in krb5kdc kdb5_util kadmin.local krb5-config; do
-  command -v $tool >/dev/null || { echo "The Kerberos tests need an MIT KDC: '$tool' is not in PATH (Debian: krb5-kdc, krb5-admin-server, libkrb5-dev, libclang-dev)." >&2; exit 1; }
-done
 compat/jars.sh 4.4.0
 
 dir=$(mktemp -d)

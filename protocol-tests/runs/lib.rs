@@ -17,7 +17,7 @@ pub fn in_ci(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("ci", function)
 }
 
-/// A system test of `make ci` for a promise of the README. `make soak` repeats it with Kafka 3.9.
+/// A system test of `make ci` for a promise of the README. A release repeats it with Kafka 3.9.
 #[proc_macro_attribute]
 pub fn in_promises(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("promises", function)
@@ -29,7 +29,7 @@ pub fn in_long_form(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("long", function)
 }
 
-/// A system test that needs the settings of its suite, from `protocol-tests/tasks/suites.rs`.
+/// A system test that needs the settings of its suite, from `protocol-tests/tasks/suites/`.
 #[proc_macro_attribute]
 pub fn with_suite(_: TokenStream, function: TokenStream) -> TokenStream {
     test_in_group("suite", function)

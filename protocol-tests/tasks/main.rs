@@ -3,9 +3,9 @@
 //!
 //! ```text
 //! tasks stages NAME PLAN...       every stage of the plan, and then a list of all failures
-//! tasks in-turn NAME STAGE...     each stage that has not passed yet, and then a table
+//! tasks test-all                  each stage for a release that has not passed yet
 //! tasks filtered COMMAND...       a `cargo test` that fails if its filter selects no test
-//! tasks system-tests                    the tests of compat/ that S, GROUP and T select
+//! tasks system-tests              the system tests that S, GROUP and T select
 //! tasks planted [BUG...]          whether the tests find the planted bugs
 //! tasks mutants COUNT [SEED]      the share of random mutants that the tests catch
 //! ```
@@ -32,7 +32,7 @@ use commands::Outcome;
 fn dispatch(words: &[&str]) -> Outcome {
     match words {
         ["stages", name, plan @ ..] => stages::run(name, plan),
-        ["in-turn", name, stages @ ..] => release::run(name, stages),
+        ["test-all"] => release::run(),
         ["filtered", program, arguments @ ..] => stage::run_filtered(program, arguments),
         ["system-tests"] => system::run(),
         ["planted", bugs @ ..] => planted::search(bugs),

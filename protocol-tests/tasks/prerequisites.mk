@@ -85,6 +85,9 @@ has.kubernetes = type etcd kube-apiserver kubectl \
   || micromamba create -qy -p target/kubernetes -c conda-forge etcd kubernetes-server kubernetes-client
 lacks.kubernetes = This target needs etcd, kube-apiserver and kubectl, or micromamba to fetch them.
 
+has.kerberos = PATH=$$PATH:/usr/sbin; type krb5kdc kdb5_util kadmin.local krb5-config
+lacks.kerberos = This target needs an MIT KDC (Debian: krb5-kdc, krb5-admin-server, libkrb5-dev, libclang-dev).
+
 has.pyyaml = python3 -c 'import yaml'
 lacks.pyyaml = This target needs the Python package PyYAML.
 

@@ -10,12 +10,26 @@ use crate::transcript::{Failure, Transcript};
 /// Set for the targets that run as a stage. One filter serves all stages of a run, so it need not
 /// select a test in each.
 const IN_STAGE: &str = "IN_STAGE";
+/// These variables select stages of `make test-all`, and mean nothing to one stage.
+const STAGE_SELECTORS: [&str; 2] = ["PART", "FRESH"];
+
+pub(crate) const PASSED: &str = "passed";
 
 pub(crate) struct StageResult {
     pub(crate) seconds: u64,
     pub(crate) test_count: usize,
     /// For each failure, the command that repeats it.
     pub(crate) failures: Vec<String>,
+}
+
+impl StageResult {
+    pub(crate) fn verdict(&self) -> &'static str {
+        if self.failures.is_empty() {
+            PASSED
+        } else {
+            "FAILED"
+        }
+    }
 }
 
 /// Runs a stage whose filter, if it has one, must select a test.
@@ -55,7 +69,7 @@ fn repeating_commands(stage: &str, make_flags: &str, transcript: &Transcript) ->
     let mut words = Vec::from_iter(stage.split_whitespace());
     for assignment in inherited.split_whitespace() {
         let name = assignment.split('=').next().unwrap_or_default();
-        if !stage.contains(&format!(" {name}=")) {
+        if !stage.contains(&format!(" {name}=")) && !STAGE_SELECTORS.contains(&name) {
             words.push(assignment);
         }
     }
@@ -124,7 +138,7 @@ mod tests {
 
     #[test]
     fn failed_test_is_repeated_alone_with_the_variables_of_the_run() {
-        let flags = r"s -- KAFKA=3.9.2 T=a\ b GROUP=long";
+        let flags = r"s -- KAFKA=3.9.2 T=a\ b GROUP=long PART=1";
 
         let found = commands(
             "system-tests GROUP=ci",

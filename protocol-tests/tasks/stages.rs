@@ -26,12 +26,7 @@ pub(crate) fn run(name: &str, plan: &[&str]) -> Outcome {
     println!();
     let mut failures = Vec::new();
     for (stage, result) in &results {
-        let verdict = if result.failures.is_empty() {
-            "passed"
-        } else {
-            "FAILED"
-        };
-        println!("{verdict} {:5} s  make {stage}", result.seconds);
+        println!("{} {:5} s  make {stage}", result.verdict(), result.seconds);
         failures.extend_from_slice(&result.failures);
     }
     println!("make {name} took {} s\n", start.elapsed().as_secs());

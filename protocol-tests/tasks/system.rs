@@ -1,15 +1,17 @@
-//! `make system-tests`: selects tests of the program `compat`, and runs each with what it needs.
+//! `make system-tests`: selects system tests, and runs each with what its suite needs.
 //!
 //! A test's name begins with its suite, which is its folder, and ends with its group, as in
 //! `quorum::faults::quorum_survives_leader_faults::test`. `protocol-tests/runs/` adds the group.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::absolute;
 use std::process::Command;
 
 use crate::commands::{Outcome, command, empty_dir, executables, output, variable, words_of};
 use crate::stage::reject_empty_selection;
-use crate::suites::{MOUNTING_SUITE, NETWORK_SUITE, ONLY_START, SUITES, Suite, suite_named};
+use crate::suites::{
+    Namespace, SOLITARY_TEST, Suite, TESTS_WITH_EXAMPLES, system_suite, system_suites,
+};
 
 /// The tests of this group run with the settings of their suite.
 const SUITE_GROUP: &str = "suite";
@@ -17,6 +19,8 @@ const SUITE_GROUP: &str = "suite";
 const DEFAULT_GROUPS: [&str; 5] = ["test", "ci", "promises", "long", SUITE_GROUP];
 /// The other tests mostly wait for Java servers, so two cores serve three of them.
 const SHARED_THREADS: &str = "3";
+/// The script for a namespace that needs no preparation.
+const ONLY_START: &str = r#"exec "$@""#;
 
 /// The values of `S`, `GROUP` and `T`.
 struct Filter<'a> {
@@ -34,6 +38,30 @@ struct Selection<'a> {
     unknown_words: Vec<&'a str>,
 }
 
+/// The tests of a batch run in one process, and the batches in this order.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Batch {
+    Shared,
+    Solitary,
+    OwnNetworks,
+    /// The tests of the group `suite` in the suite of this name.
+    Suite(&'static str),
+}
+
+impl Batch {
+    fn of(test: &str, suite: &Suite) -> Self {
+        if group_of(test) == SUITE_GROUP {
+            Self::Suite(suite.name)
+        } else if test.starts_with(SOLITARY_TEST) {
+            Self::Solitary
+        } else if suite.namespace == Namespace::Networks {
+            Self::OwnNetworks
+        } else {
+            Self::Shared
+        }
+    }
+}
+
 fn suite_of(test: &str) -> &str {
     test.split("::").next().unwrap_or_default()
 }
@@ -42,12 +70,23 @@ fn group_of(test: &str) -> &str {
     test.rsplit("::").next().unwrap_or_default()
 }
 
+fn row_of(test: &str) -> Outcome<&'static Suite> {
+    let row = system_suite(suite_of(test));
+    row.ok_or_else(|| format!("The suite of {test} has no row in suites/table.rs.").into())
+}
+
 fn plays_table(test: &str) -> bool {
-    let has_tables = suite_named(suite_of(test)).is_some_and(|suite| suite.has_tables);
+    let has_tables = system_suite(suite_of(test)).is_some_and(|suite| suite.settings.has_tables);
     has_tables && group_of(test) == SUITE_GROUP
 }
 
 impl<'a> Filter<'a> {
+    /// The suites that are scripts, each with its script. Only `S` selects them.
+    fn scripts(&self) -> Vec<(&'static Suite, &'static str)> {
+        let named = self.suites.iter().filter_map(|name| system_suite(name));
+        Vec::from_iter(named.filter_map(|suite| Some((suite, suite.script(&self.groups)?))))
+    }
+
     fn select(&self, all_tests: &[&'a str]) -> Selection<'a> {
         let groups = if self.groups.is_empty() {
             &DEFAULT_GROUPS[..]
@@ -96,30 +135,33 @@ pub(crate) fn run() -> Outcome {
         words: words_of(&words),
     };
 
-    let program = build_program()?;
-    let listing = output(Command::new(&program).arg("--list"), &[0])?;
-    let all_tests = system_tests_in(&listing);
-    check_names(
-        "S",
-        &filter.suites,
-        all_tests.iter().map(|test| suite_of(test)),
-    )?;
-    check_names(
-        "GROUP",
-        &filter.groups,
-        all_tests.iter().map(|test| group_of(test)),
-    )?;
+    check_names("S", &filter.suites, system_suites().map(|suite| suite.name))?;
+    check_names("GROUP", &filter.groups, all_groups())?;
 
-    let selection = filter.select(&all_tests);
-    if !selection.unknown_words.is_empty() {
-        reject_empty_selection(&format!("T={}", selection.unknown_words.join(",")))?;
+    // Scripts alone need no build of the test program.
+    let scripts = filter.scripts();
+    let (mut program, mut listing) = (String::new(), String::new());
+    if filter.suites.is_empty() || scripts.len() < filter.suites.len() {
+        program = build_program()?;
+        listing = output(Command::new(&program).arg("--list"), &[0])?;
     }
-    if selection.tests.is_empty() {
-        return reject_empty_selection(&format!("S={suites} with GROUP={groups}"));
+
+    // Only a script knows the names of its tests, so any word may be meant for it.
+    let selection = filter.select(&system_tests_in(&listing));
+    if scripts.is_empty() {
+        if !selection.unknown_words.is_empty() {
+            reject_empty_selection(&format!("T={}", selection.unknown_words.join(",")))?;
+        }
+        if selection.tests.is_empty() {
+            return reject_empty_selection(&format!("S={suites} with GROUP={groups}"));
+        }
     }
 
     if !variable("LIST").is_empty() {
         selection.tests.iter().for_each(|test| println!("{test}"));
+        for (suite, script) in scripts {
+            println!("{}: {script}", suite.name);
+        }
         return Ok(());
     }
 
@@ -130,7 +172,11 @@ pub(crate) fn run() -> Outcome {
         return Err(advice.into());
     }
 
-    run_selection(&program, &selection)
+    run_selection(&program, &selection, &scripts)
+}
+
+fn all_groups() -> impl Iterator<Item = &'static str> {
+    DEFAULT_GROUPS.into_iter().chain(["bench"])
 }
 
 /// Returns the path of the test program.
@@ -150,8 +196,7 @@ fn system_tests_in(listing: &str) -> Vec<&str> {
     let tests = listing
         .lines()
         .filter_map(|line| line.strip_suffix(": test"));
-    let has_group =
-        |test: &&str| group_of(test) == "bench" || DEFAULT_GROUPS.contains(&group_of(test));
+    let has_group = |test: &&str| all_groups().any(|group| group == group_of(test));
     tests.filter(has_group).collect()
 }
 
@@ -166,69 +211,47 @@ fn check_names<'a>(name: &str, given: &[&str], known: impl Iterator<Item = &'a s
     }
 }
 
-/// Runs the tests that can share the machine, and then each suite with its own settings.
-fn run_selection(program: &str, selection: &Selection<'_>) -> Outcome {
-    let (own_tests, shared_tests): (Vec<&str>, Vec<&str>) = selection
-        .tests
-        .iter()
-        .partition(|test| group_of(test) == SUITE_GROUP);
-    if let Some(test) = own_tests
-        .iter()
-        .find(|test| suite_named(suite_of(test)).is_none())
-    {
-        return Err(format!("The suite of {test} has no row in suites.rs.").into());
-    }
-
-    // This system test allows no election, and followers replace a leader that is silent for 500
-    // ms. One step of an unoptimised leader takes that long if it has to share its core with other
-    // system tests.
-    let (solitary_tests, shared_tests): (Vec<&str>, Vec<&str>) = shared_tests
-        .into_iter()
-        .partition(|test| test.contains("whole_return"));
-
-    // Other programs cannot see which ports a program has reserved in a network of its own.
-    let (network_tests, shared_tests): (Vec<&str>, Vec<&str>) = shared_tests
-        .into_iter()
-        .partition(|test| suite_of(test) == NETWORK_SUITE);
-
-    let mut batches = Vec::new();
+/// Checks all needs first, and then runs each batch and each script, also after a failure.
+fn run_selection(program: &str, selection: &Selection<'_>, scripts: &[(&Suite, &str)]) -> Outcome {
+    let mut batches = BTreeMap::<Batch, Vec<&str>>::new();
     let mut needs = BTreeSet::new();
-    if !shared_tests.is_empty() {
-        let mounts = shared_tests
-            .iter()
-            .any(|test| suite_of(test) == MOUNTING_SUITE);
-        if mounts {
-            needs.extend(["glibc", "namespaces"]);
-        }
-        batches.push(shared_batch(program, &shared_tests, mounts));
+    for test in &selection.tests {
+        let suite = row_of(test)?;
+        needs.extend(suite.needs);
+        batches
+            .entry(Batch::of(test, suite))
+            .or_default()
+            .push(test);
     }
-    if !solitary_tests.is_empty() {
-        batches.push(shared_batch(program, &solitary_tests, false));
-    }
-    if !network_tests.is_empty() {
-        needs.extend(["namespaces", "bridges"]);
-        batches.push(shared_batch(program, &network_tests, true));
-    }
-    for suite in &SUITES {
-        let mut tests = own_tests.clone();
-        tests.retain(|test| suite_of(test) == suite.name);
-        if !tests.is_empty() {
-            needs.extend(suite.needs);
-            batches.push(suite_batch(program, suite, &tests, &selection.rows)?);
-        }
-    }
+    needs.extend(scripts.iter().flat_map(|(suite, _)| suite.needs));
     check_prerequisites(needs)?;
 
-    // These system tests get their large cluster, and its mock brokers, from other programs.
-    let measures_memory = shared_tests.iter().any(|test| suite_of(test) == "memory");
-    if measures_memory || !solitary_tests.is_empty() {
+    let uses_examples = |test: &&str| {
+        TESTS_WITH_EXAMPLES
+            .iter()
+            .any(|start| test.starts_with(start))
+    };
+    if selection.tests.iter().any(uses_examples) {
         let mut build = command("cargo build --example generate --example crowd");
         output(&mut build, &[0])?;
     }
 
+    let mut commands = Vec::new();
+    for (batch, tests) in batches {
+        commands.push(match batch {
+            Batch::Suite(_) => suite_batch(program, &tests, &selection.rows)?,
+            _ => shared_batch(program, &tests),
+        });
+    }
+    for (_, script) in scripts {
+        let mut bash = command("bash -ec");
+        bash.arg(script);
+        commands.push(bash);
+    }
+
     let mut has_passed = true;
-    for mut batch in batches {
-        has_passed &= batch.status()?.success();
+    for mut command in commands {
+        has_passed &= command.status()?.success();
     }
     if !has_passed {
         return Err("Some system tests have failed.".into());
@@ -254,7 +277,10 @@ fn test_command(program: &str, tests: &[&str], in_namespace: Option<&str>) -> Co
     batch
 }
 
-fn shared_batch(program: &str, tests: &[&str], is_root: bool) -> Command {
+fn shared_batch(program: &str, tests: &[&str]) -> Command {
+    let mut suites = tests.iter().filter_map(|test| system_suite(suite_of(test)));
+    let is_root =
+        suites.any(|suite| matches!(suite.namespace, Namespace::Mounts | Namespace::Networks));
     let mut batch = test_command(program, tests, is_root.then_some(ONLY_START));
 
     let chosen_threads = variable("COMPAT_THREADS");
@@ -272,18 +298,25 @@ fn shared_batch(program: &str, tests: &[&str], is_root: bool) -> Command {
     batch
 }
 
-fn suite_batch(program: &str, suite: &Suite, tests: &[&str], rows: &[&str]) -> Outcome<Command> {
-    let mut batch = test_command(program, tests, suite.in_namespace);
+fn suite_batch(program: &str, tests: &[&str], rows: &[&str]) -> Outcome<Command> {
+    let suite = row_of(tests[0])?;
+    let in_namespace = match suite.namespace {
+        Namespace::None => None,
+        Namespace::Mounts | Namespace::Networks => Some(ONLY_START),
+        Namespace::Prepared(script) => Some(script),
+    };
+
+    let mut batch = test_command(program, tests, in_namespace);
     batch.arg("--nocapture");
-    batch.arg(format!("--test-threads={}", suite.threads));
+    batch.arg(format!("--test-threads={}", suite.settings.threads));
     batch.env("SCENARIOS", rows.join(" "));
 
-    for (name, default) in suite.defaults {
+    for (name, default) in suite.settings.defaults {
         if variable(name).is_empty() {
             batch.env(name, default);
         }
     }
-    if suite.keeps_logs && variable("COMPAT_LOGS").is_empty() {
+    if suite.settings.keeps_logs && variable("COMPAT_LOGS").is_empty() {
         let logs = absolute("target")?.join(suite.name);
         empty_dir(&logs)?;
         batch.env("COMPAT_LOGS", logs);
@@ -320,6 +353,24 @@ mod tests {
         assert_eq!(select("", "test,promises", "").tests, [LIFE, SWITCH]);
         assert_eq!(select("", "", "ladder guide").tests, [LADDER, SWITCH]);
         assert_eq!(select("", "bench", "waits").tests, [BENCH]);
+    }
+
+    #[test]
+    fn scripts_combine_with_other_suites_but_no_group_selects_them() {
+        let scripts = |suites, groups| {
+            let filter = Filter {
+                suites: words_of(suites),
+                groups: words_of(groups),
+                words: Vec::new(),
+            };
+            Vec::from_iter(filter.scripts().into_iter().map(|(_, script)| script))
+        };
+
+        assert_eq!(select("brokers,kerberos", "", "").tests, [LIFE, LADDER]);
+        assert_eq!(scripts("brokers,kerberos,prometheus", "").len(), 2);
+        assert!(scripts("", "ci").is_empty());
+        assert!(scripts("kafka-suite", "ci")[0].ends_with("quick.txt"));
+        assert!(scripts("kafka-suite", "")[0].ends_with("handed.txt"));
     }
 
     #[test]
