@@ -207,12 +207,12 @@ jdk = $(firstword $(patsubst %/bin/javac,%,$(wildcard /usr/lib/jvm/*-$(1)-*/bin/
 .PHONY: diff-jdks
 diff-jdks: export JDK17 ?= $(call jdk,17)
 diff-jdks: export JDK25 ?= $(call jdk,25)
-diff-jdks: needs/$(BUILDING) ## random certificate chains, judged by kraftd, JDK 17 and JDK 25 (SEED=1 COUNT=20000 JDK17=home JDK25=home)
+diff-jdks: needs/$(BUILDING) $(TASKS) ## random certificate chains, judged by kraftd, JDK 17 and JDK 25 (SEED=1 COUNT=20000 JDK17=home JDK25=home)
 	@for release in 17 25; do home=JDK$$release; [[ -x $${!home}/bin/javac ]] \
 	  || { [[ $${!home} == $(CURDIR)/target/* ]] && micromamba create -qy -p target/jdk$$release -c conda-forge openjdk=$$release; } \
 	  || { echo "This target needs JDK $$release: set $$home to its folder, or install micromamba to fetch it." >&2; exit 1; }; \
 	done
-	cargo test --lib -- --nocapture net::tls::tests::jdks::
+	$(TASKS) filtered cargo test --lib -- --nocapture transport::tls::tests::jdks::
 
 # Cargo calls the wrapper only for the own crates, so the dependencies of the debug build serve as they are.
 FUZZ_FLAGS := --cfg fuzzing -Cpasses=sancov-module \
