@@ -7,7 +7,7 @@ use std::path::Path;
 use super::*;
 use crate::commands::words_of;
 
-const MAKEFILE: &str = include_str!("../../../Makefile");
+const MAKEFILE: &str = include_str!("../../../../Makefile");
 const PART_MINUTES_MAX: u64 = 90;
 
 /// What stands between each `start` and the next `end`.
@@ -63,7 +63,7 @@ impl Run {
 
 #[test]
 fn each_module_of_compat_has_a_row() {
-    let modules = between(include_str!("../../../compat/main.rs"), "\nmod ", ";");
+    let modules = between(include_str!("../../../../compat/main.rs"), "\nmod ", ";");
 
     let rows = BTreeSet::from_iter(compat_suites().map(|suite| suite.name));
 
@@ -132,7 +132,7 @@ fn each_suite_of_the_makefile_runs_in_ci_or_for_a_release() {
 
 #[test]
 fn table_names_only_what_exists() {
-    let prerequisites = include_str!("../prerequisites.mk");
+    let prerequisites = include_str!("../../prerequisites.mk");
     for suite in SUITES {
         if matches!(suite.program, Program::Target) {
             let rule = format!("\n{}:", suite.name);
@@ -149,7 +149,7 @@ fn table_names_only_what_exists() {
 
 #[test]
 fn each_benchmark_runs_for_a_release() {
-    let java = include_str!("../../../compat/bench/Bench.java");
+    let java = include_str!("../../../../compat/bench/Bench.java");
     let mut benchmarks = between(java, "case \"", "\"");
     benchmarks.extend(between(MAKEFILE, "ifeq ($(WHAT),", ")"));
 
