@@ -63,8 +63,8 @@ impl ControllerReport {
 pub(in crate::raft) struct QueryRound {
     /// The reports of the kraftd nodes, including this one, sorted by key.
     pub(in crate::raft) reports: Vec<ControllerReport>,
-    /// The Java controllers and older kraftd releases that have granted the query as a pre-vote,
-    /// each with the offered log. They have no leader, and no longer log than that one.
+    /// The Java controllers that have granted the query as a pre-vote, each with the offered log.
+    /// They have no leader, and no longer log than that one.
     pub(in crate::raft) granted: BTreeMap<PeerName, LogPosition>,
     /// The voters without the pre-vote (Kafka 3.9), each with the log in its last Vote request.
     /// Nothing confirms that log, so they also count as silent. It still raises the vote floor.
@@ -381,9 +381,9 @@ impl RecoveryEvidence {
         if self.is_unproven {
             tracing::warn!(
                 "Too few logs are intact to prove that no committed metadata is missing. If the \
-                 next leader is a Java controller or an older kraftd, that leader might reuse \
-                 producer ids and leader epochs. In that case use `kraftd recover`, unless you \
-                 know that nothing was lost"
+                 next leader is a Java controller, that leader might reuse producer ids and \
+                 leader epochs. In that case use `kraftd recover`, unless you know that nothing \
+                 was lost"
             );
         }
     }
@@ -404,8 +404,7 @@ impl fmt::Display for RecoveryBlocker {
             Self::Undecided(peer) => write!(
                 f,
                 "{peer} is running, but does not report its log. That node is following a leader, \
-                 is rejecting this node's requests, or is recovering with an older kraftd (if so, \
-                 upgrade it)"
+                 or is rejecting this node's requests"
             ),
             Self::Silent {
                 names,
