@@ -19,17 +19,20 @@ use kraftd_diagnosis::Severity;
 use smallvec::SmallVec;
 
 use super::change::{Change, ConfigKind, PartitionChange, Style, broker_fields};
-use super::effects::{BEGAN, COMPLETED, EFFECTS, Effect, ISR_SHRINK, LEADER_MOVED, OFFLINE};
+use super::effects::{
+    EFFECTS, Effect, ISR_SHRINK, LEADER_MOVED, OFFLINE, REASSIGNMENT_BEGAN, REASSIGNMENT_COMPLETED,
+};
 use super::feed::Event;
 use super::filter::Filter;
-use super::throttles::{Throttles, named};
+use super::throttles::{Throttles, noun_with_names};
 
 /// Changes of partitions without a cause are one line if they happen within this time.
-const GROUP_MS: u64 = 2_000;
+const GROUPING_MS: u64 = 2_000;
 /// The controller writes a large change of a broker in slices of more changes than this. Only the
 /// first or the last slice has the broker's record.
 const SLICED_CHANGES_MIN: usize = 1_000;
-/// A line keeps this much of each value for the page's search, whose terms are no longer.
+/// A history line keeps this many bytes of each value for the page's search. No search term is
+/// longer.
 const SEARCHED_VALUE_BYTES_MAX: usize = 2_048;
 /// A line takes no further values beyond this size, because a node keeps thousands of lines.
 const SEARCHED_BYTES_MAX: usize = 4_096;
@@ -163,7 +166,7 @@ pub struct Line {
     pub harm: Option<Severity>,
     /// How many changes of partitions the line has. One change can have two effects.
     change_count: usize,
-    /// The brokers that all its changes are about.
+    /// The brokers that every change in this line involves.
     brokers: SmallVec<i32, 4>,
     /// The line stands for missing or unreadable records, which may have changed anything.
     is_unknown: bool,
@@ -207,12 +210,13 @@ impl Line {
     }
 }
 
-/// A line that may get more effects.
+/// Builds a history line to which further partition changes may be added.
 #[derive(Debug, Default)]
-struct Draft {
+struct LineBuilder {
     line: Line,
     began: Timestamp,
-    /// The line has no cause, or one that comes before its effects.
+    /// A later batch may add partition changes: the line has no cause, or the controller writes its
+    /// cause before the partition changes.
     may_continue: bool,
     effects: [usize; EFFECTS.len()],
     /// The topics whose replicas have changed.
@@ -228,7 +232,7 @@ struct Draft {
     doubts: BTreeMap<Doubt, Vec<String>>,
 }
 
-impl Draft {
+impl LineBuilder {
     fn new(head: &Event) -> Self {
         let mut draft = Self {
             line: Line {
@@ -241,12 +245,12 @@ impl Draft {
             began: head.time,
             ..Self::default()
         };
-        draft.describe(&head.change);
+        draft.set_cause(&head.change);
         draft
     }
 
     /// Fills the line from the change that it begins with.
-    fn describe(&mut self, change: &Change) {
+    fn set_cause(&mut self, change: &Change) {
         use Change::{Acl, Broker, Config, Feature, Partition, Quota, Scram, Topic};
 
         let line = &mut self.line;
@@ -288,17 +292,17 @@ impl Draft {
 
     /// Whether `event`, a change of a partition without a known cause, belongs to this line.
     fn accepts(&self, event: &Event) -> bool {
-        let is_near = self.line.by == event.by && self.began.0.abs_diff(event.time.0) <= GROUP_MS;
-        (is_near && !self.line.has_cause()) || self.is_slice_before(event)
+        let is_near = self.line.by == event.by && self.began.0.abs_diff(event.time.0) <= GROUPING_MS;
+        (is_near && !self.line.has_cause()) || self.has_earlier_slices_of(event)
     }
 
     /// Whether the line has the earlier slices of the large change that `event` belongs to.
-    fn is_slice_before(&self, event: &Event) -> bool {
+    fn has_earlier_slices_of(&self, event: &Event) -> bool {
         let line = &self.line;
         self.may_continue
             && line.change_count >= SLICED_CHANGES_MIN
             && line.by == event.by
-            && line.time.0.abs_diff(event.time.0) <= GROUP_MS
+            && line.time.0.abs_diff(event.time.0) <= GROUPING_MS
             && line
                 .brokers
                 .iter()
@@ -310,19 +314,20 @@ impl Draft {
     fn adopt_cause(&mut self, head: &Event) -> bool {
         let follows_effects =
             matches!(head.change, Change::Broker(..)) && !precedes_effects(&head.change);
-        if !follows_effects || self.line.has_cause() || !self.is_slice_before(head) {
+        if !follows_effects || self.line.has_cause() || !self.has_earlier_slices_of(head) {
             return false;
         }
 
-        self.describe(&head.change);
+        self.set_cause(&head.change);
         self.line.offset = head.offset;
         true
     }
 
-    /// Adds the event if it continues a series of throttles.
-    fn absorb(&mut self, event: &Event) -> bool {
+    /// Merges the event into this line if both set, or both remove, replication throttles for the
+    /// same requester at about the same time. Returns whether it was merged.
+    fn merge_throttle(&mut self, event: &Event) -> bool {
         let is_near =
-            self.line.by == event.by && self.line.time.0.abs_diff(event.time.0) <= GROUP_MS;
+            self.line.by == event.by && self.line.time.0.abs_diff(event.time.0) <= GROUPING_MS;
 
         if is_near
             && let Some(own) = &mut self.throttles
@@ -382,7 +387,7 @@ impl Draft {
         if change.is_emptied() {
             self.emptied.push(name());
         }
-        if effect.kind >= BEGAN || change.fields.contains(&PartitionField::Replicas) {
+        if effect.kind >= REASSIGNMENT_BEGAN || change.fields.contains(&PartitionField::Replicas) {
             self.moved.insert(change.topic.clone());
         }
     }
@@ -424,15 +429,15 @@ impl Draft {
         if let Some(throttles) = self.throttles.as_ref().filter(|all| all.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());
         }
-        let moved = named("topic", &self.moved).map(|topics| format!(" (replicas of {topics})"));
+        let moved = noun_with_names("topic", &self.moved).map(|topics| format!(" (replicas of {topics})"));
 
         let is_single = line.change_count == 1;
         match (self.line.has_cause(), is_single, &sentence.subject) {
             _ if line.change_count == 0 => {}
-            (false, true, _) if self.effects[BEGAN] == 1 => {
+            (false, true, _) if self.effects[REASSIGNMENT_BEGAN] == 1 => {
                 sentence.rest += " (reassignment began)"
             }
-            (false, true, _) if self.effects[COMPLETED] == 1 => {
+            (false, true, _) if self.effects[REASSIGNMENT_COMPLETED] == 1 => {
                 sentence.rest += " (reassignment completed)"
             }
             (false, true, _) => {}
@@ -448,7 +453,7 @@ impl Draft {
 #[derive(Debug)]
 pub struct Causes {
     filter: Filter,
-    open: Option<Draft>,
+    open: Option<LineBuilder>,
 }
 
 impl Causes {
@@ -488,7 +493,7 @@ impl Causes {
         for (at, &event) in events.iter().enumerate() {
             previous = broker_changes.next_if(|(own, _)| *own == at).or(previous);
             let cause = if event.change.partition().is_some() {
-                cause_of(event, previous, broker_changes.peek().copied())
+                causing_broker_change(event, previous, broker_changes.peek().copied())
             } else {
                 Some(at)
             };
@@ -498,7 +503,7 @@ impl Causes {
                 continue;
             }
             if let Some(open) = &mut self.open
-                && open.absorb(event)
+                && open.merge_throttle(event)
             {
                 continue;
             }
@@ -514,20 +519,20 @@ impl Causes {
                 }
                 open_cause = cause;
             }
-            self.open.get_or_insert_with(|| Draft::new(head)).add(event);
+            self.open.get_or_insert_with(|| LineBuilder::new(head)).add(event);
         }
         lines
     }
 
     /// The line that may still get more effects, as it is now.
     pub fn open_line(&self) -> Option<Line> {
-        self.open.as_ref().map(Draft::line)
+        self.open.as_ref().map(LineBuilder::line)
     }
 }
 
 /// The position of the change of a broker that has caused a change of a partition. The candidates
 /// are its two neighbours in the batch, each with its position.
-fn cause_of(
+fn causing_broker_change(
     event: &Event,
     previous: Option<(usize, &Event)>,
     next: Option<(usize, &Event)>,

@@ -15,7 +15,7 @@ use kraftd_core::types::features::KRAFT_VERSION;
 use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
 use super::change::{Change, ConfigChange, ConfigKind, Definition, Pair, PartitionChange};
-use super::diff::{compare, masked};
+use super::diff::{compare_images, masked_json};
 use crate::inspection::tree::leaf::Leaf;
 
 /// What is known of a record's changes before the record is replayed.
@@ -30,14 +30,15 @@ pub(super) enum PendingChanges {
         before: Option<PartitionValue>,
         is_unclean: bool,
     },
-    /// The same for the registration of a broker.
+    /// The replay merges the record into a broker's registration, so the new value is read
+    /// afterwards.
     Broker(NodeId, Option<Broker>),
     /// The image before a rare record, or one that does not name the entries that it changes.
     Comparison(Box<Image>),
 }
 
 impl PendingChanges {
-    /// `image` must not have the record yet.
+    /// Captures what `record` will change. `image` must be the state before that record.
     pub(super) fn of(image: &Image, record: &Record, show_secrets: bool) -> Self {
         let broker = |id| Self::Broker(NodeId(id), image.broker(NodeId(id)).cloned());
 
@@ -116,7 +117,7 @@ impl PendingChanges {
                     sink(Change::Broker(id, Box::new(values)));
                 }
             }
-            Self::Comparison(before) => compare(&before, image, show_secrets, sink),
+            Self::Comparison(before) => compare_images(&before, image, show_secrets, sink),
         }
     }
 }
@@ -132,19 +133,19 @@ pub(super) fn changes_of(image: &Image, record: &Record, show_secrets: bool) -> 
         let values = Pair::changed(image.scram().get(&key), after)?;
         Some(Change::Scram(
             key,
-            masked(&values, Leaf::Scram, show_secrets),
+            masked_json(&values, Leaf::Scram, show_secrets),
         ))
     };
     let token = |id: &String, after: Option<&DelegationToken>| {
         let values = Pair::changed(image.tokens().get(id).map(AsRef::as_ref), after)?;
-        let values = masked(&values, |token| Leaf::Token(id, token), show_secrets);
+        let values = masked_json(&values, |token| Leaf::Token(id, token), show_secrets);
         Some(Change::Token(id.clone(), values))
     };
 
     let change = match record {
         Record::RemoveTopic(removal) => {
             let topic = image.topic_by_id(removal.topic_id);
-            return topic.map_or_default(|topic| deletion(topic, show_secrets));
+            return topic.map_or_default(|topic| topic_deletion(topic, show_secrets));
         }
         Record::Config(config) => config_change(image, config, show_secrets),
         Record::ClientQuota(quota) => quota_change(image, quota),
@@ -169,7 +170,7 @@ pub(super) fn changes_of(image: &Image, record: &Record, show_secrets: bool) -> 
 }
 
 /// The changes of a topic's creation. `earlier_configs` were stored under its name before that.
-pub(super) fn creation(
+pub(super) fn topic_creation(
     topic: TopicRef<'_>,
     earlier_configs: Option<&ConfigMap>,
     show_secrets: bool,
@@ -179,7 +180,7 @@ pub(super) fn creation(
     topic_with_configs(topic.name(), definitions, &configs, show_secrets)
 }
 
-fn deletion(topic: TopicRef<'_>, show_secrets: bool) -> Vec<Change> {
+fn topic_deletion(topic: TopicRef<'_>, show_secrets: bool) -> Vec<Change> {
     let definitions = Pair::new(Some(Definition::of(topic)), None);
     let configs = Pair::new(topic.config(), None);
     topic_with_configs(topic.name(), definitions, &configs, show_secrets)

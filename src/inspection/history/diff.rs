@@ -28,7 +28,7 @@ pub struct Changes<'a> {
     pub show_secrets: bool,
 }
 
-type Sink<'s> = &'s mut dyn FnMut(Change) -> io::Result<()>;
+type ChangeSink<'s> = &'s mut dyn FnMut(Change) -> io::Result<()>;
 
 impl Changes<'_> {
     /// Writes one JSON document: `from` and `to` (the positions of the images) and the `changes`.
@@ -50,7 +50,7 @@ impl Changes<'_> {
         write!(out, r#"{{"from":{from},"to":{to},"changes":["#)?;
 
         let mut first = true;
-        self.each_of(topic, &mut |difference| {
+        self.each_of_topic(topic, &mut |difference| {
             let comma = if std::mem::take(&mut first) { "" } else { "," };
             write!(out, "{comma}{}", difference.json())
         })?;
@@ -64,7 +64,7 @@ impl Changes<'_> {
     /// If writing to `out` fails.
     pub fn write_text_of(&self, topic: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
         let mut count = 0_usize;
-        self.each_of(topic, &mut |difference| {
+        self.each_of_topic(topic, &mut |difference| {
             count += 1;
             let sign = match difference.verb() {
                 "added" => '+',
@@ -88,7 +88,7 @@ impl Changes<'_> {
         )
     }
 
-    fn each_of(&self, topic: Option<&str>, sink: Sink<'_>) -> io::Result<()> {
+    fn each_of_topic(&self, topic: Option<&str>, sink: ChangeSink<'_>) -> io::Result<()> {
         self.each(&mut |change| match topic {
             Some(name) if !change.is_about_topic(name) => Ok(()),
             _ => sink(change),
@@ -107,7 +107,7 @@ impl Changes<'_> {
     }
 
     /// Passes every difference to `sink`, sorted by type and then by name.
-    pub(crate) fn each(&self, sink: Sink<'_>) -> io::Result<()> {
+    pub(crate) fn each(&self, sink: ChangeSink<'_>) -> io::Result<()> {
         let before = self.before.0.without_open_transaction();
         let after = self.after.0.without_open_transaction();
         let diff = before.diff(after);
@@ -127,7 +127,7 @@ impl Changes<'_> {
             let registrations = Pair::of(controller, Controller::clone);
             sink(Change::Controller(controller.key, registrations.into()))?;
         }
-        for change in diff.topics.iter().flat_map(topic) {
+        for change in diff.topics.iter().flat_map(topic_changes) {
             sink(change)?;
         }
         for config in &diff.configs {
@@ -145,7 +145,7 @@ impl Changes<'_> {
             sink(Change::Acl(acl.key, Pair::of(acl, Acl::clone).into()))?;
         }
         for credential in &diff.scram {
-            let values = masked(
+            let values = masked_json(
                 &Pair::of(credential, identity),
                 Leaf::Scram,
                 self.show_secrets,
@@ -154,7 +154,7 @@ impl Changes<'_> {
         }
         for change in &diff.tokens {
             let leaf = |token| Leaf::Token(change.key, token);
-            let values = masked(&Pair::of(change, identity), leaf, self.show_secrets);
+            let values = masked_json(&Pair::of(change, identity), leaf, self.show_secrets);
             sink(Change::Token(change.key.to_owned(), values))?;
         }
         Ok(())
@@ -179,7 +179,7 @@ impl Changes<'_> {
 }
 
 /// Passes the differences between two images of one log to `sink`.
-pub(super) fn compare(
+pub(super) fn compare_images(
     before: &Image,
     after: &Image,
     show_secrets: bool,
@@ -206,7 +206,7 @@ pub(super) fn compare(
 
 /// The values of a credential or a token before and after, as JSON. Secrets are compared before
 /// they are masked.
-pub(super) fn masked<'v, V: Copy>(
+pub(super) fn masked_json<'v, V: Copy>(
     values: &Pair<V>,
     leaf: impl Fn(V) -> Leaf<'v>,
     show_secrets: bool,
@@ -217,7 +217,7 @@ pub(super) fn masked<'v, V: Copy>(
 }
 
 /// The creation or deletion of a topic, or else the changes of its partitions.
-fn topic(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
+fn topic_changes(change: &TopicChange<'_>) -> impl Iterator<Item = Change> {
     let (whole, kept) = match (change.kind(), change.after) {
         (TopicChangeKind::Changed, Some(kept)) => (None, Some(kept)),
         _ => {

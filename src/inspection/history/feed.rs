@@ -20,8 +20,8 @@ use kraftd_core::types::{Epoch, Offset, PartitionId, Timestamp};
 use serde_json::{Value, json};
 
 use super::change::Change;
-use super::derive::{PendingChanges, creation};
-use super::diff::compare;
+use super::derive::{PendingChanges, topic_creation};
+use super::diff::compare_images;
 use crate::inspection::tree::{Provenance, iso_time};
 
 /// The number of records whose partitions are preloaded together. So many fit into the processor's
@@ -104,7 +104,7 @@ struct NewTopic {
 
 impl NewTopic {
     /// Adds `record` if it continues the creation, and returns whether it does.
-    fn absorb(&mut self, record: &Record, offset: Offset) -> bool {
+    fn add_if_part(&mut self, record: &Record, offset: Offset) -> bool {
         let TopicRecord { name, topic_id, .. } = &self.record;
         let continues = match record {
             Record::Partition(partition) => partition.topic_id == *topic_id,
@@ -193,7 +193,7 @@ impl Feed {
         goal: Option<&Image>,
         visitor: &mut impl Visitor,
     ) -> Vec<Event> {
-        let mut collector = Collector {
+        let mut collector = EventCollector {
             batch,
             topic,
             goal,
@@ -242,7 +242,7 @@ impl Feed {
             events.push(Event::new(at, Change::Gap(first, last, is_known)));
             if is_known {
                 let add = |difference| events.push(Event::new(at, difference));
-                compare(self.image(), &image, self.show_secrets, add);
+                compare_images(self.image(), &image, self.show_secrets, add);
             }
         }
 
@@ -251,7 +251,7 @@ impl Feed {
 }
 
 /// Collects the events of one batch during its replay.
-struct Collector<'a, V> {
+struct EventCollector<'a, V> {
     batch: &'a Batch,
     topic: Option<&'a str>,
     goal: Option<&'a Image>,
@@ -268,7 +268,7 @@ struct Collector<'a, V> {
     events: Vec<Event>,
 }
 
-impl<V: Visitor> Visitor for Collector<'_, V> {
+impl<V: Visitor> Visitor for EventCollector<'_, V> {
     fn before(&mut self, image: &Image, record: &Record, offset: Offset) -> Admission {
         self.visitor.before(image, record, offset);
         self.pending = None;
@@ -290,7 +290,7 @@ impl<V: Visitor> Visitor for Collector<'_, V> {
             return Admission::Replay;
         }
         if let Some(new_topic) = &mut self.new_topic
-            && new_topic.absorb(record, offset)
+            && new_topic.add_if_part(record, offset)
         {
             return Admission::Replay;
         }
@@ -327,14 +327,14 @@ impl<V: Visitor> Visitor for Collector<'_, V> {
 
     fn skip(&mut self, bad: &BadRecord) -> String {
         let reason = bad.message_without_offset();
-        let event = Event::new(self.at(bad.offset), Change::Unknown(reason.clone()));
+        let event = Event::new(self.provenance_at(bad.offset), Change::Unknown(reason.clone()));
         self.events.push(event);
         reason
     }
 }
 
-impl<V> Collector<'_, V> {
-    fn at(&self, offset: Offset) -> Provenance {
+impl<V> EventCollector<'_, V> {
+    fn provenance_at(&self, offset: Offset) -> Provenance {
         Provenance {
             offset,
             epoch: self.batch.epoch(),
@@ -344,7 +344,7 @@ impl<V> Collector<'_, V> {
     }
 
     fn add(&mut self, image: &Image, offset: Offset, change: Change) {
-        let mut event = Event::new(self.at(offset), change);
+        let mut event = Event::new(self.provenance_at(offset), change);
         event.note_first_acl(image.acls());
         self.events.push(event);
     }
@@ -354,17 +354,18 @@ impl<V> Collector<'_, V> {
         if let Some(new) = self.new_topic.take()
             && let Some(topic) = image.topic_by_id(new.record.topic_id)
         {
-            for change in creation(topic, new.earlier_configs.as_ref(), self.show_secrets) {
+            for change in topic_creation(topic, new.earlier_configs.as_ref(), self.show_secrets) {
                 self.add(image, new.last_offset, change);
             }
         }
     }
 
-    /// The events in order, each with its request. `image` has the whole batch.
+    /// Returns the batch's events by offset, each with the audit record of its request. `image`
+    /// must include the whole batch.
     fn finish(mut self, image: &Image) -> Vec<Event> {
         if self.batch.is_control() {
             for (offset, record) in control::fetched(self.batch).unwrap_or_default() {
-                self.events.push(control_event(self.at(offset), record));
+                self.events.push(control_event(self.provenance_at(offset), record));
             }
         }
         self.end_creation(image);
@@ -402,13 +403,13 @@ impl<V> Collector<'_, V> {
 pub fn is_routine(batch: &Batch) -> bool {
     /// The API keys of RegisterBroker, PartitionChange, FenceBroker, UnfenceBroker, ProducerIds,
     /// BrokerRegistrationChange and NoOp.
-    const ROUTINE_KEYS: [u8; 7] = [0, 5, 7, 8, 15, 17, 20];
+    const ROUTINE_RECORD_TYPES: [u8; 7] = [0, 5, 7, 8, 15, 17, 20];
 
     let mut is_routine = true;
     if !batch.is_control() {
         // The frame version and each known API key take one byte.
         batch.records().visit_values(|_, value| {
-            is_routine &= value.get(1).is_some_and(|key| ROUTINE_KEYS.contains(key));
+            is_routine &= value.get(1).is_some_and(|key| ROUTINE_RECORD_TYPES.contains(key));
         });
     }
     is_routine
@@ -421,7 +422,7 @@ fn has_result_of(goal: &Image, record: &Record, image: &Image) -> bool {
     let Record::PartitionChange(change) = record else {
         return false;
     };
-    // Only the replay tells whether these fields are valid.
+    // A record that sets one of these fields may be invalid, which only its replay would show.
     if change.replicas.is_some()
         || change.directories.is_some()
         || change.leader_recovery_state != RECOVERY_UNCHANGED

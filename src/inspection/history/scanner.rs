@@ -35,21 +35,22 @@ pub(in crate::inspection) struct ChangeScanner {
     log: ChangeLog,
     /// The changes of the open metadata transaction.
     uncommitted: Vec<Event>,
-    creation: Option<Creation>,
+    creation: Option<TopicCreation>,
 }
 
 /// A new topic whose records may continue. The replay shows the scanner only some of its
 /// partitions, so their number is read from the image afterwards.
 #[derive(Debug)]
-struct Creation {
+struct TopicCreation {
     topic_id: Uuid,
     /// The position of the last record before the topic's partitions.
     position: Provenance,
 }
 
-impl Creation {
-    /// Returns whether the record belongs to the creation.
-    fn absorb(&mut self, image: &Image, step: &ReplayedRecord) -> bool {
+impl TopicCreation {
+    /// Includes the record in the topic's creation if it is one of the topic's initial configs or
+    /// partitions. Returns whether it is.
+    fn add_if_part(&mut self, image: &Image, step: &ReplayedRecord) -> bool {
         let name = match &step.record.record {
             _ if step.time != self.position.time => return false,
             Record::Partition(partition) => return partition.topic_id == self.topic_id,
@@ -129,7 +130,7 @@ impl ChangeScanner {
         }
 
         if let Some(creation) = &mut self.creation {
-            if creation.absorb(image, step) {
+            if creation.add_if_part(image, step) {
                 return;
             }
             self.end_creation(image);
@@ -155,12 +156,12 @@ impl ChangeScanner {
         // The creation of a large topic takes hundreds of records, so there are few such events,
         // and `CHANGES_MAX` need not limit them.
         if let Record::Topic(topic) = record {
-            self.creation = Some(Creation {
+            self.creation = Some(TopicCreation {
                 topic_id: topic.topic_id,
                 position: position_of(step),
             });
         }
-        if !is_candidate(image, record) {
+        if !may_break_clients(image, record) {
             return;
         }
 
@@ -207,7 +208,7 @@ impl ChangeScanner {
 }
 
 /// Whether the record may break clients.
-fn is_candidate(image: &Image, record: &Record) -> bool {
+fn may_break_clients(image: &Image, record: &Record) -> bool {
     match record {
         Record::AccessControlEntry(acl) => {
             acl.permission_type == ACL_DENY || is_first_acl(image.acls(), &acl.into())

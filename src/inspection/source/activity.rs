@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep};
 /// in slices of more records than this.
 pub(super) const BURST_RECORDS: i64 = 500;
 /// A burst ends after this time without a commit of [`BURST_RECORDS`] or more.
-const CALM_TIME: Duration = Duration::from_millis(200);
+const BURST_IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 /// The longest time for which a burst delays background work, which must go on even if a client
 /// never stops writing.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+const SEARCH_DELAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct LargeCommits {
@@ -42,10 +42,11 @@ impl Activity {
 
     fn burst_start(&self, now: Instant) -> Option<Instant> {
         let commits = self.0.load_full()?;
-        (now - commits.last < CALM_TIME).then_some(commits.first)
+        (now - commits.last < BURST_IDLE_TIMEOUT).then_some(commits.first)
     }
 
-    /// Whether the node is in a burst. No other rule outside the core decides that.
+    /// Whether the node is committing a burst of records. All code outside the core uses this
+    /// definition.
     pub fn is_burst(&self, now: Instant) -> bool {
         self.burst_start(now).is_some()
     }
@@ -53,13 +54,13 @@ impl Activity {
     /// Whether a search in the background may run. It may not in the first seconds of a burst.
     pub fn allows_search(&self, now: Instant) -> bool {
         self.burst_start(now)
-            .is_none_or(|start| now - start >= WAIT_MAX)
+            .is_none_or(|start| now - start >= SEARCH_DELAY_MAX)
     }
 
-    /// Waits until a background search may run: the burst has ended, or has lasted for `WAIT_MAX`.
+    /// Waits until the burst has ended, or has lasted for `SEARCH_DELAY_MAX`.
     pub async fn search_allowed(&self) {
         while !self.allows_search(Instant::now()) {
-            sleep(CALM_TIME / 4).await;
+            sleep(BURST_IDLE_TIMEOUT / 4).await;
         }
     }
 }
@@ -77,8 +78,8 @@ mod tests {
         assert!(activity.allows_search(start));
 
         activity.note_commit(BURST_RECORDS, start);
-        assert!(!activity.allows_search(start + CALM_TIME / 2));
-        assert!(activity.allows_search(start + CALM_TIME));
+        assert!(!activity.allows_search(start + BURST_IDLE_TIMEOUT / 2));
+        assert!(activity.allows_search(start + BURST_IDLE_TIMEOUT));
     }
 
     #[test]
@@ -87,9 +88,9 @@ mod tests {
         let start = Instant::now();
 
         for step in 0..100 {
-            let age = CALM_TIME / 2 * step;
+            let age = BURST_IDLE_TIMEOUT / 2 * step;
             activity.note_commit(BURST_RECORDS, start + age);
-            assert_eq!(activity.allows_search(start + age), age >= WAIT_MAX);
+            assert_eq!(activity.allows_search(start + age), age >= SEARCH_DELAY_MAX);
         }
     }
 }

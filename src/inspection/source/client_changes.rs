@@ -28,7 +28,7 @@ use crate::inspection::tree::{iso_time, names};
 
 /// The maximum number of changes that are shown. More lines would bury the verdict, and `kraftd
 /// history` has the rest.
-const SHOWN_MAX: usize = 3;
+const SHOWN_CHANGES_MAX: usize = 3;
 
 impl ChangeLog {
     /// The events that a node keeps. `started` is the start of its process.
@@ -115,7 +115,7 @@ impl RecentChange {
                 Some(added) if self.event.adds_first_acl => format!(
                     "ACL added: {}; as the first ACL of its resource, it locks out all others if \
                      allow.everyone.if.no.acl.found=true",
-                    acl_words(added)
+                    short_acl_text(added)
                 ),
                 _ => summary(&self.event.change),
             },
@@ -159,7 +159,7 @@ impl RecentChanges {
         let since = missing_until.map_or(window_start, |time| time.max(window_start));
 
         let automatic = AutomaticChanges::of(events);
-        let concern = Concern::new(events, image, scope);
+        let concern = ScopeFilter::new(events, image, scope);
 
         // An ACL that returns after its deletion restores the former access.
         let in_window = events.iter().filter(|event| event.time >= window_start);
@@ -182,10 +182,10 @@ impl RecentChanges {
             event.time >= window_start
                 && (can_break_clients(&event.change) || locks_others_out(event))
                 && !automatic.has(event)
-                && !is_of_restored_acl(&event.change, image.acls())
+                && !deletes_restored_acl(&event.change, image.acls())
                 && (concern.is_own(&event.change) || concern.is_inherited(event))
         });
-        let newest = selected.by_ref().take(SHOWN_MAX);
+        let newest = selected.by_ref().take(SHOWN_CHANGES_MAX);
         let shown = newest
             .map(|event| RecentChange::new(event, image))
             .collect();
@@ -255,7 +255,7 @@ pub fn inherited_changes<'e>(
     scope: Scope<'_>,
 ) -> Vec<&'e Event> {
     let automatic = AutomaticChanges::of(events);
-    let concern = Concern::new(events, image, scope);
+    let concern = ScopeFilter::new(events, image, scope);
     let is_listed = |event: &&Event| {
         concern.is_inherited(event) && can_break_clients(&event.change) && !automatic.has(event)
     };
@@ -277,7 +277,7 @@ impl AutomaticChanges {
             wanted.map(|event| event.time)
         };
         Self {
-            elr_times: times_of(is_of_elr_feature).collect(),
+            elr_times: times_of(changes_elr_feature).collect(),
             bootstrap_time: times_of(is_first_metadata_version).next(),
         }
     }
@@ -285,7 +285,7 @@ impl AutomaticChanges {
     fn has(&self, event: &Event) -> bool {
         match &event.change {
             Change::Feature(..) => self.bootstrap_time == Some(event.time),
-            change => is_of_broker_min_isr(change) && self.elr_times.contains(&event.time),
+            change => changes_broker_min_isr(change) && self.elr_times.contains(&event.time),
         }
     }
 }
@@ -316,7 +316,7 @@ fn can_break_clients(change: &Change) -> bool {
 
 /// Whether the change deletes an ACL that exists again. The list does not show its return, so the
 /// deletion would be a false lead.
-fn is_of_restored_acl(change: &Change, acls: &Acls) -> bool {
+fn deletes_restored_acl(change: &Change, acls: &Acls) -> bool {
     let Change::Acl(_, acl) = change else {
         return false;
     };
@@ -324,7 +324,7 @@ fn is_of_restored_acl(change: &Change, acls: &Acls) -> bool {
     acl.after.is_none() && acl.before.as_ref().is_some_and(exists)
 }
 
-fn is_of_elr_feature(change: &Change) -> bool {
+fn changes_elr_feature(change: &Change) -> bool {
     matches!(change, Change::Feature(name, _) if name == ELR_VERSION)
 }
 
@@ -333,20 +333,20 @@ fn is_first_metadata_version(change: &Change) -> bool {
         if name == METADATA_VERSION && levels.before.is_none())
 }
 
-fn is_of_broker_min_isr(change: &Change) -> bool {
+fn changes_broker_min_isr(change: &Change) -> bool {
     matches!(change, Change::Config(config)
         if config.resource.kind == configs::BROKER && config.key == MIN_ISR)
 }
 
-/// Tells which changes concern a scope.
-struct Concern<'a> {
+/// Selects the changes that affect a scope: the cluster, one topic or one broker.
+struct ScopeFilter<'a> {
     scope: Scope<'a>,
     /// The configs that the topic or broker sets itself, each with the offset since which it does.
     /// That is zero if it has had the config since its creation, or since before the events.
     overrides: HashMap<&'a str, Offset>,
 }
 
-impl<'a> Concern<'a> {
+impl<'a> ScopeFilter<'a> {
     fn new(events: &[Arc<Event>], image: &'a Image, scope: Scope<'a>) -> Self {
         let resource = match scope {
             Scope::Cluster => None,
@@ -408,8 +408,8 @@ fn summary(change: &Change) -> String {
 
     match change {
         Change::Acl(_, acl) => match (&acl.before, &acl.after) {
-            (_, Some(added)) => format!("ACL added: {}", acl_words(added)),
-            (Some(deleted), None) => format!("ACL deleted: {}", acl_words(deleted)),
+            (_, Some(added)) => format!("ACL added: {}", short_acl_text(added)),
+            (Some(deleted), None) => format!("ACL deleted: {}", short_acl_text(deleted)),
             (None, None) => values(),
         },
         Change::Quota(entity, key, quota) => {
@@ -431,7 +431,7 @@ fn summary(change: &Change) -> String {
             format!("{mechanism} credentials of {} {verb}", quote(user))
         }
         Change::Config(config) => {
-            format!("{}: {} {}", owner(config), quote(&config.key), values())
+            format!("{}: {} {}", resource_label(config), quote(&config.key), values())
         }
         Change::Feature(name, _) => format!("feature {} {}", quote(name), values()),
         _ => values(),
@@ -439,7 +439,7 @@ fn summary(change: &Change) -> String {
 }
 
 /// An ACL without the usual pattern type and host.
-fn acl_words(acl: &Acl) -> String {
+fn short_acl_text(acl: &Acl) -> String {
     let mut words = format!(
         "{} {} {} on {} {}",
         quote(&acl.principal),
@@ -458,7 +458,7 @@ fn acl_words(acl: &Acl) -> String {
     words
 }
 
-fn owner(config: &ConfigChange) -> String {
+fn resource_label(config: &ConfigChange) -> String {
     if config.resource == ConfigResource::all_brokers() {
         return "all brokers".to_owned();
     }

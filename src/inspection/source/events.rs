@@ -70,13 +70,13 @@ pub fn read<'a>(
     let mut start = None;
     let end = past::load_with(path.into(), since, target, |replay| {
         start = Start::of(replay);
-        Ok((follow(replay, span, sink, progress)?, None))
+        Ok((stream_events(replay, span, sink, progress)?, None))
     })?;
     Ok(History { start, end })
 }
 
 /// Passes the events after the checkpoint to `sink`, and returns the last image.
-fn follow(
+fn stream_events(
     replay: &mut Replay<'_>,
     span: Span<'_>,
     sink: Sink<'_>,
@@ -118,7 +118,7 @@ pub(super) fn load_checkpoint(
     let mut replayer = Replayer::new(Image::empty(), end, OnFault::SkipUnknownFeatureLevels);
     let (total_bytes, _) = replay.progress();
 
-    let decode = |decoded: &mut Decoded| {
+    let decode = |decoded: &mut DecodedBatch| {
         decoded.records.clear();
         let batch = replay.checkpoint_batch()?;
         if let Some(batch) = batch.as_ref().filter(|batch| !batch.is_control()) {
@@ -136,7 +136,7 @@ pub(super) fn load_checkpoint(
             |read| Some((&read.as_ref().ok()?.record, end.prev())),
             |replayer, read| {
                 let record = read.as_ref().map(|versioned| &versioned.record);
-                replayer.visit(record, end.prev(), &mut OfTopic(topic))
+                replayer.visit(record, end.prev(), &mut TopicFilter(topic))
             },
         );
         replayed.map_err(|bad| FailureKind::Unreadable.with(describe(bad)))
@@ -146,15 +146,15 @@ pub(super) fn load_checkpoint(
 
 /// The records of a batch, with the bytes that were read up to them.
 #[derive(Default)]
-struct Decoded {
+struct DecodedBatch {
     records: Vec<Result<VersionedRecord, DecodeError>>,
     done_bytes: u64,
 }
 
 /// Replays only the records that the history of the topic needs; all of them for `None`.
-struct OfTopic<'a>(Option<&'a str>);
+struct TopicFilter<'a>(Option<&'a str>);
 
-impl Visitor for OfTopic<'_> {
+impl Visitor for TopicFilter<'_> {
     fn before(&mut self, image: &Image, record: &Record, _: Offset) -> Admission {
         if is_needed(self.0, image, record) {
             Admission::Replay

@@ -11,9 +11,9 @@ use kraftd_storage::reader::Cursor;
 use kraftd_storage::{StorageFault, listing};
 use tokio::sync::watch;
 
-/// The first and the longest pause while committed records are not on this node's disk.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The initial and the maximum backoff while committed records are not yet on this node's disk.
+const BACKOFF_MIN: Duration = Duration::from_millis(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// The result of [`LogFollower::read`].
 #[derive(Debug)]
@@ -112,7 +112,7 @@ impl Pace {
     pub const fn new(commits: watch::Receiver<Offset>) -> Self {
         Self {
             commits,
-            pause: PAUSE_MIN,
+            pause: BACKOFF_MIN,
         }
     }
 
@@ -120,7 +120,7 @@ impl Pace {
     /// `fault` is the error of that read.
     pub async fn wait(&mut self, [before, after, goal]: [Offset; 3], fault: Option<anyhow::Error>) {
         if after >= goal || after > before {
-            self.pause = PAUSE_MIN;
+            self.pause = BACKOFF_MIN;
             if after >= goal {
                 // The node holds the sender as long as it has readers.
                 let _ = self.commits.changed().await;
@@ -128,9 +128,9 @@ impl Pace {
             return;
         }
 
-        if self.pause < PAUSE_MAX {
+        if self.pause < BACKOFF_MAX {
             self.pause *= 2;
-            if self.pause >= PAUSE_MAX {
+            if self.pause >= BACKOFF_MAX {
                 let why = fault.unwrap_or_else(|| anyhow!("check the disk"));
                 tracing::warn!(
                     "The metadata changes from offset {before} on cannot be read yet: {why:#}"

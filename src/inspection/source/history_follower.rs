@@ -26,7 +26,7 @@ use crate::inspection::history::filter::Filter;
 use crate::inspection::tree::Provenance;
 
 /// The maximum number of reads, each of about 1 MiB, in one step.
-const READS_MAX: usize = 8;
+const READS_PER_STEP_MAX: usize = 8;
 
 pub struct HistoryFollower {
     /// The reader of the log; `None` until the node has records.
@@ -90,7 +90,7 @@ impl HistoryFollower {
     pub fn from_files(live: &Live, start: Start, min_isr: Option<usize>) -> anyhow::Result<Self> {
         let image = match start.offset {
             Offset::ZERO => Image::empty(),
-            end => load(live, end)?.0,
+            end => load_image(live, end)?.0,
         };
         Ok(Self::new(image, start, min_isr))
     }
@@ -186,7 +186,7 @@ impl HistoryFollower {
         min_isr: Option<usize>,
     ) -> anyhow::Result<Vec<Batch>> {
         let mut batches = Vec::new();
-        for _ in 0..READS_MAX {
+        for _ in 0..READS_PER_STEP_MAX {
             let replayed_end = self.feed.end();
             let log = self.log.get_or_insert_with(|| {
                 let files = listing::list(live.dir()).ok();
@@ -275,7 +275,7 @@ impl HistoryFollower {
         min_isr: Option<usize>,
     ) -> anyhow::Result<()> {
         let end = snapshot_for(live.dir(), log_start)?.offset;
-        let (image, at) = load(live, end)?;
+        let (image, at) = load_image(live, end)?;
 
         if self.feed.end() == Offset::ZERO {
             let start = Start {
@@ -303,7 +303,7 @@ impl HistoryFollower {
 }
 
 /// The image with the records below `end`, from the files of the node.
-fn load(live: &Live, end: Offset) -> anyhow::Result<(Image, Provenance)> {
+fn load_image(live: &Live, end: Offset) -> anyhow::Result<(Image, Provenance)> {
     let at = At(Target::Offset(end.prev()));
     let past = past::load_past_levels(live.dir().into(), at, &mut |_, _| ())?;
     Ok((past.image, past.provenance))

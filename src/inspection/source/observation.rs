@@ -74,7 +74,7 @@ pub enum Doubt {
 
 impl Doubt {
     /// Whether the observation may lack something that its sources have.
-    const fn is_of_content(&self) -> bool {
+    const fn means_incomplete(&self) -> bool {
         match self {
             Self::NoMetadata | Self::LacksRecords | Self::TooNew => true,
             Self::OldView(_) | Self::HiddenTopics | Self::FailedSource => true,
@@ -85,7 +85,7 @@ impl Doubt {
 
     /// The message if this doubt prevents `can-stop` from telling which nodes are running. Hidden
     /// topics and failed sources do not: `can-stop` has its own rules for them.
-    fn against_stop(&self) -> Option<&str> {
+    fn can_stop_caveat(&self) -> Option<&str> {
         Some(match self {
             Self::NotReady(text) | Self::OldView(text) | Self::NoReport(text) => text,
             Self::NoMetadata => "The metadata is unknown.",
@@ -109,7 +109,7 @@ impl Doubt {
     }
 
     /// Why the ACLs may not be those of the cluster.
-    fn against_acls(&self) -> Option<&str> {
+    fn acl_caveat(&self) -> Option<&str> {
         match self {
             Self::NotReady(text) | Self::OldView(text) => Some(text),
             Self::NoMetadata | Self::LacksRecords => {
@@ -196,12 +196,12 @@ impl Observation {
         if !source.failed_sources.is_empty() {
             all.push(Doubt::FailedSource);
         }
-        all.extend(status.map_or_else(|| self.without_report(), |own| self.of_node(own)));
+        all.extend(status.map_or_else(|| self.missing_leader_report(), |own| self.local_node_doubt(own)));
         all
     }
 
-    /// The doubt of a command to which no leader has described the quorum.
-    fn without_report(&self) -> Option<Doubt> {
+    /// The doubt of a command that got no DescribeQuorum response from a leader.
+    fn missing_leader_report(&self) -> Option<Doubt> {
         self.cluster.quorum.leader.is_none().then(|| {
             let mut findings = quorum::findings(&self.cluster, self.now).into_iter();
             let unknown = findings.find(|found| found.severity == Severity::Unknown);
@@ -211,7 +211,7 @@ impl Observation {
     }
 
     /// The doubt that follows from the state of the node that has made this observation.
-    fn of_node(&self, status: &Status) -> Option<Doubt> {
+    fn local_node_doubt(&self, status: &Status) -> Option<Doubt> {
         let end = self.position().map(|end| end.offset);
         let is_late = end.is_some() && age_ms(status.report_time(), self.now) > STOP_EVIDENCE_MS;
         if status.followed_files.is_some() {
@@ -220,7 +220,8 @@ impl Observation {
             let text = "This node has no current report from the quorum leader.";
             Some(Doubt::NoReport(text.to_owned()))
         } else {
-            // A no-op record is often under way.
+            // A lag of one record is tolerated, because a no-op record is often committed but not
+            // yet applied.
             (status.high_watermark > Some(end?.next().next())).then_some(Doubt::Behind)
         }
     }
@@ -228,7 +229,7 @@ impl Observation {
     /// Whether all named sources serve, the image has all their metadata, and this release has
     /// understood it.
     pub fn is_complete(&self) -> bool {
-        !self.doubts().iter().any(Doubt::is_of_content)
+        !self.doubts().iter().any(Doubt::means_incomplete)
     }
 
     /// A sentence on why the image may be older than the cluster's metadata. It is a caveat for an
@@ -243,7 +244,7 @@ impl Observation {
 
     pub fn why_no_stop(&self) -> Option<String> {
         let doubts = self.doubts();
-        let reason = doubts.iter().find_map(Doubt::against_stop);
+        let reason = doubts.iter().find_map(Doubt::can_stop_caveat);
         reason.map(str::to_owned)
     }
 
@@ -292,7 +293,7 @@ impl Observation {
             acls: self.image().acls(),
             time_added: &|id| self.metadata.timeline.acl_added_at(id),
             now: self.now,
-            unreliable_reason: doubts.iter().rev().find_map(Doubt::against_acls),
+            unreliable_reason: doubts.iter().rev().find_map(Doubt::acl_caveat),
         });
 
         let without_authorizer = nodes_by_authorizer_presence(&self.cluster, false);

@@ -7,10 +7,10 @@ use tokio::time::{Instant, timeout_at};
 
 /// Requests wait for the work until this long after the first one. Later requests do not wait, and
 /// their responses say what is still missing.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+const REQUEST_WAIT_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Stage {
+enum WorkState {
     Deferred,
     Wanted {
         since: Instant,
@@ -21,46 +21,46 @@ enum Stage {
 
 /// Connects the requests with the task that does the work. By default there is no work.
 #[derive(Debug, Default)]
-pub struct OnDemand(watch::Sender<Stage>);
+pub struct OnDemand(watch::Sender<WorkState>);
 
 impl OnDemand {
     /// Notes that there is work, which waits for a request.
     pub fn defer(&self) {
-        self.0.send_replace(Stage::Deferred);
+        self.0.send_replace(WorkState::Deferred);
     }
 
     pub fn is_deferred(&self) -> bool {
-        *self.0.borrow() == Stage::Deferred
+        *self.0.borrow() == WorkState::Deferred
     }
 
     /// Waits until a request needs the work.
     pub async fn wanted(&self) {
         let mut stages = self.0.subscribe();
         // `self` holds the sender.
-        let _ = stages.wait_for(|stage| *stage != Stage::Deferred).await;
+        let _ = stages.wait_for(|stage| *stage != WorkState::Deferred).await;
     }
 
     /// Notes that the work has ended, with or without success.
     pub fn finish(&self) {
-        self.0.send_replace(Stage::Done);
+        self.0.send_replace(WorkState::Done);
     }
 
     /// Starts the work if necessary, and waits for its end for a short time.
     pub async fn request(&self) {
         self.0.send_if_modified(|stage| {
-            let is_first = *stage == Stage::Deferred;
+            let is_first = *stage == WorkState::Deferred;
             if is_first {
                 let since = Instant::now();
-                *stage = Stage::Wanted { since };
+                *stage = WorkState::Wanted { since };
             }
             is_first
         });
 
         let mut stages = self.0.subscribe();
         let stage = *stages.borrow();
-        if let Stage::Wanted { since } = stage {
-            let end = stages.wait_for(|stage| *stage == Stage::Done);
-            let _ = timeout_at(since + WAIT_MAX, end).await;
+        if let WorkState::Wanted { since } = stage {
+            let end = stages.wait_for(|stage| *stage == WorkState::Done);
+            let _ = timeout_at(since + REQUEST_WAIT_MAX, end).await;
         }
     }
 }

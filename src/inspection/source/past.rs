@@ -205,7 +205,7 @@ pub(super) fn load_with_changes(
 }
 
 /// The result of a replay: its image, and [`Past::unknown_level`].
-pub(super) type Replayed = (Image, Option<String>);
+pub(super) type ReplayResult = (Image, Option<String>);
 
 /// Opens the files at `path`, and lets `read` build the image from a replay up to `target`. Adds
 /// the image's position, and notes about damaged, missing or uncommitted records. `reach` says how
@@ -214,7 +214,7 @@ pub(super) fn load_with(
     path: NamedPath<'_>,
     reach: impl Into<LogReach>,
     target: Target,
-    read: impl FnOnce(&mut Replay<'_>) -> Result<Replayed, Failure>,
+    read: impl FnOnce(&mut Replay<'_>) -> Result<ReplayResult, Failure>,
 ) -> Result<Past, Failure> {
     let location = Location::of(path.path);
     // Read before the log is opened, because a running process can commit more meanwhile.
@@ -226,7 +226,7 @@ pub(super) fn load_with(
     let (image, unknown_level) = read(&mut replay)?;
     let mut provenance = Provenance {
         offset: replay.last_offset(),
-        committed: committed(&source, mark),
+        committed: last_committed_offset(&source, mark),
         ..Provenance::NONE
     };
     if let Some((epoch, time)) = replay.last_epoch_and_time() {
@@ -254,7 +254,7 @@ pub(super) fn load_with(
     }
 
     if target == Target::Newest
-        && let Some(note) = missing_end(&source, provenance)
+        && let Some(note) = missing_end_note(&source, provenance)
     {
         lacks_records = true;
         notes.push(note);
@@ -268,15 +268,15 @@ pub(super) fn load_with(
         lacks_records = true;
         notes.push(fault.to_string());
     }
-    if let Some(note) = without_log(&source, provenance) {
+    if let Some(note) = missing_log_note(&source, provenance) {
         lacks_records |= is_open_end && was_in_quorum(&source);
         notes.push(note);
     }
 
     let omitted = "tagged fields that a fork or a newer release of Kafka wrote are omitted";
     notes.extend(image.has_omitted_fields().then(|| omitted.to_owned()));
-    notes.extend(open_transaction(&image, provenance));
-    let routine_note = uncommitted(&source, target, provenance);
+    notes.extend(open_transaction_note(&image, provenance));
+    let routine_note = uncommitted_note(&source, target, provenance);
     notes.extend(routine_note.clone());
 
     let mut past = Past {
@@ -296,7 +296,7 @@ pub(super) fn load_with(
 
 /// The note about a log that once reached further than it can be read, as after the loss of its
 /// last segment.
-fn missing_end(source: &Source, provenance: Provenance) -> Option<String> {
+fn missing_end_note(source: &Source, provenance: Provenance) -> Option<String> {
     let readable = provenance.offset;
     let written = source.recorded_end().map(Offset::prev);
     let (verb, known) = match (provenance.committed, written) {
@@ -317,7 +317,7 @@ fn cluster_id(location: &Location) -> Option<String> {
 
 /// Decoded records, with the bytes that were read up to them.
 #[derive(Default)]
-struct Decoded {
+struct DecodedRecords {
     steps: Vec<ReplayedRecord>,
     done_bytes: u64,
 }
@@ -329,10 +329,10 @@ fn replay_all(
     replay: &mut Replay<'_>,
     progress: &mut dyn FnMut(u64, u64),
     mut inspect: impl FnMut(&Image, &ReplayedRecord),
-) -> Result<Replayed, Failure> {
+) -> Result<ReplayResult, Failure> {
     /// The number of records that the decoding thread passes to the replaying thread at once: few
     /// enough for the processor's cache, and enough to make handovers rare.
-    const HANDOVER_RECORDS: usize = 1_024;
+    const RECORDS_PER_CHUNK: usize = 1_024;
 
     let begin = replay.checkpoint().map_or_else(String::new, |id| {
         format!(" (the replay started with {})", checkpoint_name(id))
@@ -340,11 +340,11 @@ fn replay_all(
     let mut replayer = Replayer::empty(OnFault::SkipUnknownFeatureLevels);
     let (total_bytes, _) = replay.progress();
 
-    let decode = |decoded: &mut Decoded| -> Result<bool, Failure> {
+    let decode = |decoded: &mut DecodedRecords| -> Result<bool, Failure> {
         decoded.steps.clear();
-        replay.fill(&mut decoded.steps, HANDOVER_RECORDS)?;
+        replay.fill(&mut decoded.steps, RECORDS_PER_CHUNK)?;
         (_, decoded.done_bytes) = replay.progress();
-        Ok(decoded.steps.len() == HANDOVER_RECORDS)
+        Ok(decoded.steps.len() == RECORDS_PER_CHUNK)
     };
 
     read_ahead(decode, |decoded| {
@@ -385,7 +385,7 @@ fn was_in_quorum(source: &Source) -> bool {
 }
 
 /// The note about a directory without segments or without records.
-fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
+fn missing_log_note(source: &Source, provenance: Provenance) -> Option<String> {
     if !is_directory(source) {
         return None;
     }
@@ -412,7 +412,7 @@ fn without_log(source: &Source, provenance: Provenance) -> Option<String> {
     })
 }
 
-fn open_transaction(image: &Image, provenance: Provenance) -> Option<String> {
+fn open_transaction_note(image: &Image, provenance: Provenance) -> Option<String> {
     let begin = image.open_transaction()?;
     let name = image.open_transaction_name();
     let name = name.map_or_else(String::new, |name| format!(" ({name})"));
@@ -424,7 +424,7 @@ fn open_transaction(image: &Image, provenance: Provenance) -> Option<String> {
 }
 
 /// The note about records at the end that may not be committed.
-fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Option<String> {
+fn uncommitted_note(source: &Source, target: Target, provenance: Provenance) -> Option<String> {
     let offset = provenance.offset;
     let committed = provenance.committed;
     let is_end_of_log = target == Target::Newest && is_directory(source) && offset >= Offset::ZERO;
@@ -444,7 +444,7 @@ fn uncommitted(source: &Source, target: Target, provenance: Provenance) -> Optio
 
 /// The last offset that is known to be committed, from checkpoints, which have only committed
 /// records, and from `kraftd-commit`.
-fn committed(source: &Source, mark: Option<Offset>) -> Option<Offset> {
+fn last_committed_offset(source: &Source, mark: Option<Offset>) -> Option<Offset> {
     let ends = source.checkpoints.iter().map(MetadataFile::offset);
     let end = ends.chain(mark).max()?;
     (end > Offset::ZERO).then(|| end.prev())

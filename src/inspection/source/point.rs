@@ -18,9 +18,9 @@ use super::past::{At, Target};
 
 /// Numbers from here on are milliseconds since 1970 (this one is in 2001). No log has so many
 /// records.
-const FIRST_MS: i64 = 1_000_000_000_000;
+const TIMESTAMP_MS_MIN: i64 = 1_000_000_000_000;
 /// The start of the year 10000, in milliseconds since 1970.
-const END_MS: i64 = 253_402_300_800_000;
+const YEAR_10000_MS: i64 = 253_402_300_800_000;
 
 const SECOND_MS: i64 = 1_000;
 const MINUTE_MS: i64 = 60 * SECOND_MS;
@@ -123,7 +123,8 @@ pub fn parse_after(text: &str) -> Result<At, ParsePointError> {
     }
 }
 
-/// The newest state needs no clock, so it is right even if the local one is behind.
+/// Whether the text is "now". That selects the newest state without reading the local clock, which
+/// may be behind.
 fn is_now(text: &str) -> bool {
     text.trim().eq_ignore_ascii_case("now")
 }
@@ -174,8 +175,8 @@ fn parse(
 
     let period = match parse_number(text) {
         Some(..0) => return Err(ParsePointError::Negative),
-        Some(END_MS..) => return Err(ParsePointError::TooLarge),
-        Some(ms @ FIRST_MS..) => Some(Period::exact(ms)),
+        Some(YEAR_10000_MS..) => return Err(ParsePointError::TooLarge),
+        Some(ms @ TIMESTAMP_MS_MIN..) => Some(Period::exact(ms)),
         Some(offset) => return Ok(Point::Offset(Offset(offset))),
         None => match LOG_TIME.captures(text) {
             // As in Kafka, a server log has local times, and does not name their zone.
@@ -197,7 +198,7 @@ fn parse(
 fn parse_number(text: &str) -> Option<i64> {
     // A smaller number of milliseconds is an age.
     if let Some(digits) = text.strip_suffix(" ms") {
-        return digits.parse().ok().filter(|ms| *ms >= FIRST_MS);
+        return digits.parse().ok().filter(|ms| *ms >= TIMESTAMP_MS_MIN);
     }
 
     let text = text.strip_prefix("offset ").unwrap_or(text);

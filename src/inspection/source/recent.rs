@@ -13,7 +13,7 @@ use crate::inspection::history::feed::Event;
 
 /// The maximum number of entries in each ring.
 pub const EVENTS_MAX: usize = 2_000;
-const BYTES_MAX: usize = 2 << 20;
+const RING_BYTES_MAX: usize = 2 << 20;
 
 /// The newest events, and the newest lines. A line also counts the events that are gone. Each kind
 /// has its own limit, so that changes of partitions do not displace their cause, nor a tool's many
@@ -43,7 +43,7 @@ struct RecentEvents {
     is_closed: bool,
 }
 
-/// The newest entries within the limits, each with its approximate memory.
+/// A ring buffer, limited in entries and bytes. Each entry is stored with its approximate size.
 #[derive(Debug)]
 struct Ring<T> {
     entries: VecDeque<(T, usize)>,
@@ -66,7 +66,7 @@ impl<T> Ring<T> {
         self.bytes += bytes;
 
         let mut displaced = None;
-        while (self.entries.len() > EVENTS_MAX || self.bytes > BYTES_MAX)
+        while (self.entries.len() > EVENTS_MAX || self.bytes > RING_BYTES_MAX)
             && let Some((oldest, bytes)) = self.entries.pop_front()
         {
             self.bytes -= bytes;
@@ -82,7 +82,7 @@ impl<T> Ring<T> {
 
 /// The approximate memory of an event. Changes of partitions come in bursts, so they are not
 /// rendered to measure them.
-fn size(event: &Event) -> usize {
+fn event_bytes(event: &Event) -> usize {
     match &event.change {
         Change::Partition(change) => {
             let states = change.values.iter();
@@ -104,16 +104,16 @@ impl RecentEvents {
         }
 
         // An event of this size would displace the others.
-        let bytes = size(&event);
-        if bytes > BYTES_MAX / 8 {
-            return self.miss(offset);
+        let bytes = event_bytes(&event);
+        if bytes > RING_BYTES_MAX / 8 {
+            return self.note_dropped(offset);
         }
 
         let is_partition = event.change.partition().is_some();
         let ring = self.events.entry(event.change.kind()).or_default();
         self.event_count += 1;
         match ring.push((self.event_count, Arc::new(event)), bytes) {
-            Some((_, oldest)) if is_partition => self.miss(oldest.offset),
+            Some((_, oldest)) if is_partition => self.note_dropped(oldest.offset),
             Some((_, oldest)) => self.start_after(oldest.offset, oldest.time),
             None => {}
         }
@@ -128,7 +128,7 @@ impl RecentEvents {
     }
 
     /// Notes that an event at `offset` is not kept.
-    fn miss(&mut self, offset: Offset) {
+    fn note_dropped(&mut self, offset: Offset) {
         self.has_missed = true;
         self.complete_from = self.complete_from.max(offset.next());
     }
@@ -136,7 +136,7 @@ impl RecentEvents {
     /// Notes that the event at `offset`, which is not about a partition, is missing. The complete
     /// history then starts after it.
     fn start_after(&mut self, offset: Offset, time: Timestamp) {
-        self.miss(offset);
+        self.note_dropped(offset);
         let offset = offset.next();
         if self.start.is_none_or(|start| start.offset < offset) {
             self.start = Some(Start { offset, time });
@@ -166,7 +166,7 @@ impl Recent {
         self.lock().open_line = line.map(Arc::new);
     }
 
-    /// Begins anew, with the events from `offset` on.
+    /// Discards all events and lines. The events are complete again from `offset` on.
     pub fn begin_at(&self, offset: Offset) {
         let empty = Self::default();
         empty.lock().complete_from = offset;
@@ -350,7 +350,7 @@ mod tests {
     fn oversized_event_does_not_hide_a_later_loss() {
         let recent = Recent::default();
         recent.begin_at(Offset(51));
-        let oversized = event_at(3, Change::Unknown(" ".repeat(BYTES_MAX)));
+        let oversized = event_at(3, Change::Unknown(" ".repeat(RING_BYTES_MAX)));
         recent.push(vec![oversized], Vec::new());
         let is_complete = [2, 3, 49, 50].map(|it| recent.after(Offset(it)).1);
         assert_eq!(is_complete, [false, false, false, true]);

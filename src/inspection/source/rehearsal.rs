@@ -73,7 +73,7 @@ fn oldest_start(path: &Path) -> Option<Offset> {
     ends.find(|end| *end >= first)
 }
 
-fn record(VersionedRecord { record, version }: &VersionedRecord) -> Value {
+fn record_json(VersionedRecord { record, version }: &VersionedRecord) -> Value {
     json!({"type": record.name(), "version": version, "data": record.json(*version)})
 }
 
@@ -85,8 +85,8 @@ pub fn json(report: &Report) -> Value {
             "offset": difference.offset.0,
             "cause": difference.cause,
             "partition": difference.partition,
-            "log": difference.logged_record.as_ref().map(record),
-            "kraftd": own_record.map(record),
+            "log": difference.logged_record.as_ref().map(record_json),
+            "kraftd": own_record.map(record_json),
             "refusal": difference.kraftd_record.as_ref().err(),
             "known": difference.known_reason,
         })
@@ -156,7 +156,7 @@ pub fn doubt(report: &Report, is_complete: bool) -> Option<String> {
 }
 
 /// The period and the kinds of decisions that the result is about.
-fn coverage(report: &Report) -> impl Iterator<Item = String> {
+fn coverage_lines(report: &Report) -> impl Iterator<Item = String> {
     let period = report
         .time_range
         .map(|(first, last)| format!("{} to {}", iso_time(first), iso_time(last)));
@@ -201,7 +201,7 @@ pub fn text(report: &Report, doubt: Option<&str>) -> Vec<String> {
         ),
     });
 
-    text.extend(coverage(report));
+    text.extend(coverage_lines(report));
     for (why, number) in &report.known_reasons {
         let differences = count(*number, "difference");
         text.push(format!("  {differences} with a known cause: {why}."));

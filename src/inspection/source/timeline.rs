@@ -14,7 +14,7 @@ const LARGE_BATCH_RECORDS: u32 = 100;
 /// The number of records at the end of the log that are never skimmed. It is more than the number
 /// of partitions that the timeline keeps, and equals two restarts of a broker with 100,000
 /// replicas.
-const NEWEST_RECORDS: i64 = 500_000;
+const UNSKIMMED_RECORDS: i64 = 500_000;
 
 /// The timeline of the files at `path` below `until`. Damage counts as a gap.
 ///
@@ -48,7 +48,7 @@ pub fn read<'a>(path: impl Into<NamedPath<'a>>, until: Offset) -> Result<Timelin
 /// changes of partitions, so it skims a large batch that lies far back.
 pub(super) fn add(timeline: &mut Timeline, batch: &Batch, end: Offset) {
     let is_large = batch.count() >= LARGE_BATCH_RECORDS && !batch.is_control();
-    if is_large && end.0 - batch.end_offset().0 > NEWEST_RECORDS {
+    if is_large && end.0 - batch.end_offset().0 > UNSKIMMED_RECORDS {
         timeline.skim_batch(batch);
     } else {
         timeline.add_batch(batch, batch.end_offset());

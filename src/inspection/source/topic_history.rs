@@ -23,13 +23,13 @@ use crate::inspection::history::filter::Filter;
 use crate::inspection::history::undo;
 
 /// How many topics stay in memory, and how long after their last use.
-const TOPICS_MAX: usize = 8;
-const KEPT_TIME: Duration = Duration::from_secs(60);
+const CACHED_TOPICS_MAX: usize = 8;
+const CACHE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of lines, and of events, that are kept of one topic.
 const ENTRIES_MAX: usize = 5_000;
 /// In a burst, the node drops events, so each refresh of a page would read the log again. The next
 /// read waits for this multiple of the time that the last one took.
-const READ_BACKOFF: u32 = 10;
+const READ_BACKOFF_FACTOR: u32 = 10;
 
 /// What is known of a topic.
 #[derive(Clone, Debug, Default)]
@@ -46,15 +46,15 @@ pub struct TopicHistory {
     pub outdated_after: Option<Offset>,
 }
 
-/// A history that can take further events.
-struct Collector {
+/// Builds the history of one topic from the log, and extends it with newer events.
+struct HistoryCollector {
     filter: Filter,
     causes: Causes,
     history: TopicHistory,
     last_offset: Offset,
 }
 
-impl Collector {
+impl HistoryCollector {
     fn read(dir: &Path, topic: &str, last_offset: Offset) -> Result<Self, Failure> {
         let filter = Filter {
             topic: Some(topic.to_owned()),
@@ -106,8 +106,9 @@ impl Collector {
         }
     }
 
-    /// Adds the node's newer events. Returns false if some of those are gone.
-    fn follow(&mut self, recent: &Recent) -> bool {
+    /// Adds the events that the node has seen since the last call. Returns false, and adds none, if
+    /// the node has already dropped some of them.
+    fn catch_up(&mut self, recent: &Recent) -> bool {
         let (events, is_complete) = recent.after(self.last_offset);
         if is_complete {
             for batch in events.chunk_by(|a, b| a.time == b.time) {
@@ -129,17 +130,17 @@ impl TopicHistory {
     }
 }
 
-struct Entry {
+struct CachedHistory {
     topic: String,
     /// The history, or why the log cannot be read.
-    collector: Result<Collector, String>,
+    collector: Result<HistoryCollector, String>,
     used_at: Instant,
     next_read_at: Instant,
 }
 
 /// The histories that were used last.
 #[derive(Default)]
-pub struct TopicHistories(Mutex<Vec<Entry>>);
+pub struct TopicHistories(Mutex<Vec<CachedHistory>>);
 
 impl TopicHistories {
     /// Whether the topic's history must be read from the log now, because the node's recent events
@@ -150,25 +151,25 @@ impl TopicHistories {
             return !recent.has_whole_log();
         };
 
-        let is_current = (entry.collector.as_mut()).is_ok_and(|known| known.follow(recent));
+        let is_current = (entry.collector.as_mut()).is_ok_and(|known| known.catch_up(recent));
         !is_current && Instant::now() >= entry.next_read_at
     }
 
     /// Reads the log in `dir` up to `last_offset`, which can take seconds.
     pub fn read(&self, dir: &Path, topic: &str, last_offset: Offset) {
         let began = Instant::now();
-        let collector = Collector::read(dir, topic, last_offset);
-        let entry = Entry {
+        let collector = HistoryCollector::read(dir, topic, last_offset);
+        let entry = CachedHistory {
             topic: topic.to_owned(),
             collector: collector.map_err(|failure| failure.to_string()),
             used_at: Instant::now(),
-            next_read_at: began + began.elapsed() * READ_BACKOFF,
+            next_read_at: began + began.elapsed() * READ_BACKOFF_FACTOR,
         };
 
         let mut entries = self.lock();
         entries.retain(|other| other.topic != topic);
         entries.sort_by_key(|other| Reverse(other.used_at));
-        entries.truncate(TOPICS_MAX - 1);
+        entries.truncate(CACHED_TOPICS_MAX - 1);
         entries.push(entry);
     }
 
@@ -182,7 +183,7 @@ impl TopicHistories {
             Ok(collector) => collector,
             Err(why) => return Some(Err(why.clone())),
         };
-        let is_current = collector.follow(recent);
+        let is_current = collector.catch_up(recent);
 
         let mut history = collector.history.clone();
         (history.lines).extend(collector.causes.open_line().map(Arc::new));
@@ -191,11 +192,11 @@ impl TopicHistories {
     }
 
     pub fn forget_unused(&self) {
-        let is_used = |entry: &Entry| entry.used_at.elapsed() < KEPT_TIME;
+        let is_used = |entry: &CachedHistory| entry.used_at.elapsed() < CACHE_IDLE_TIMEOUT;
         self.lock().retain(is_used);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Entry>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<CachedHistory>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -69,9 +69,9 @@ impl Leaf<'_> {
             Self::Partition(partition) => partition_json(&(*partition).into()),
             Self::Provenance(provenance) => provenance_json(*provenance),
             Self::Quota(value) => quota_json(*value),
-            Self::Scram(credential) => hidden_unless(show_secrets, scram_json(credential)),
+            Self::Scram(credential) => redacted_unless(show_secrets, scram_json(credential)),
             Self::Text(text) => Value::from(*text),
-            Self::Token(id, token) => hidden_unless(show_secrets, token_json(id, token)),
+            Self::Token(id, token) => redacted_unless(show_secrets, token_json(id, token)),
             Self::Uuid(id) => uuid(*id),
         }
     }
@@ -85,7 +85,7 @@ fn uuids(ids: &[Uuid]) -> Value {
     ids.iter().map(|id| uuid(*id)).collect()
 }
 
-fn hidden_unless(shown: bool, mut fields: Value) -> Value {
+fn redacted_unless(shown: bool, mut fields: Value) -> Value {
     if !shown && let Value::Object(fields) = &mut fields {
         for value in fields.values_mut() {
             *value = Value::from(REDACTED);
@@ -111,8 +111,8 @@ fn broker_json(broker: &Broker) -> Value {
         "id": broker.id.0,
         "epoch": broker.epoch.0,
         "incarnationId": uuid(broker.incarnation),
-        "listeners": listeners(&broker.endpoints),
-        "supportedFeatures": supported(&broker.features),
+        "listeners": listeners_json(&broker.endpoints),
+        "supportedFeatures": supported_features_json(&broker.features),
         "rack": broker.rack,
         "fenced": broker.fenced,
         "inControlledShutdown": broker.in_controlled_shutdown,
@@ -127,13 +127,13 @@ fn controller_json(controller: &Controller) -> Value {
         "id": controller.id.0,
         "incarnationId": uuid(controller.incarnation),
         "zkMigrationReady": controller.zk_migration_ready,
-        "listeners": listeners(&controller.endpoints),
-        "supportedFeatures": supported(&controller.features),
+        "listeners": listeners_json(&controller.endpoints),
+        "supportedFeatures": supported_features_json(&controller.features),
     })
 }
 
 /// The listeners of a node as JSON, sorted by name like those of Kafka's metadata shell.
-fn listeners(endpoints: &[Endpoint]) -> Value {
+fn listeners_json(endpoints: &[Endpoint]) -> Value {
     let mut sorted: Vec<_> = endpoints.iter().collect();
     sorted.sort_by_key(|endpoint| &endpoint.name);
     let each = sorted.into_iter().map(|endpoint| {
@@ -147,7 +147,7 @@ fn listeners(endpoints: &[Endpoint]) -> Value {
     each.collect()
 }
 
-fn supported(features: &BTreeMap<String, FeatureRange>) -> Value {
+fn supported_features_json(features: &BTreeMap<String, FeatureRange>) -> Value {
     let each = features.iter();
     let each = each.map(|(name, (min, max))| (name.clone(), json!({"min": min, "max": max})));
     Value::Object(each.collect::<Map<_, _>>())

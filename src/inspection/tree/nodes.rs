@@ -111,13 +111,13 @@ impl<'a> View<'a> {
         Node::Directory(Directory::Root)
     }
 
-    fn settled(self) -> &'a Image {
+    fn visible_image(self) -> &'a Image {
         self.image.without_open_transaction()
     }
 
     /// The nodes in a directory, sorted by name, number or id, created on demand.
     pub fn children(self, directory: Directory<'a>) -> Children<'a> {
-        let image = self.settled();
+        let image = self.visible_image();
         match directory {
             Directory::Root => self.root_children(),
             Directory::Acls => directories([("byId", Directory::AclsById)]),
@@ -212,10 +212,10 @@ impl<'a> View<'a> {
     }
 
     fn features(self) -> Children<'a> {
-        let features = self.settled().features();
+        let features = self.visible_image().features();
         let version = features.metadata_version();
         let version = version.map_or(Leaf::Nothing, |version| Leaf::Text(version.name()));
-        let migration = migration(self.settled().zk_migration());
+        let migration = migration(self.visible_image().zk_migration());
         let migration = migration.map(|state| ("zkMigrationState".to_owned(), Leaf::Text(state)));
         let others = features
             .iter()
@@ -229,14 +229,14 @@ impl<'a> View<'a> {
     /// The node with this name, found by key in directories that may be large.
     #[must_use]
     pub fn child(self, directory: Directory<'a>, name: &str) -> Option<Node<'a>> {
-        let image = self.settled();
+        let image = self.visible_image();
         let leaf = match directory {
             Directory::AclsById => {
                 Leaf::Acl(image.acls().by_id().get(&ids::parse_base64url(name)?)?)
             }
-            Directory::Brokers => Leaf::Broker(image.broker(NodeId(number(name)?))?),
+            Directory::Brokers => Leaf::Broker(image.broker(NodeId(parse_number(name)?))?),
             Directory::Controllers => {
-                Leaf::Controller(image.controllers().get(&NodeId(number(name)?))?)
+                Leaf::Controller(image.controllers().get(&NodeId(parse_number(name)?))?)
             }
             Directory::ScramMechanism(mechanism) => {
                 Leaf::Scram(image.scram().get(&(name.to_owned(), mechanism))?)
@@ -245,9 +245,9 @@ impl<'a> View<'a> {
                 let (id, token) = image.tokens().get_key_value(name)?;
                 Leaf::Token(id, token)
             }
-            Directory::Topic(topic) => match number(name) {
+            Directory::Topic(topic) => match parse_number(name) {
                 Some(index) => Leaf::Partition(topic.partition(PartitionId(index))?),
-                None => return self.walk(directory, name),
+                None => return self.scan_for_child(directory, name),
             },
             Directory::ClientQuotas => {
                 let values = image.quotas().get(&names::parse_quota_entity(name)?)?;
@@ -275,13 +275,13 @@ impl<'a> View<'a> {
             | Directory::Features
             | Directory::ProducerIds
             | Directory::Scram
-            | Directory::Topics => return self.walk(directory, name),
+            | Directory::Topics => return self.scan_for_child(directory, name),
         };
         Some(Node::Leaf(leaf))
     }
 
     /// Searches a small directory entry by entry.
-    fn walk(self, directory: Directory<'a>, name: &str) -> Option<Node<'a>> {
+    fn scan_for_child(self, directory: Directory<'a>, name: &str) -> Option<Node<'a>> {
         let (_, node) = self.children(directory).find(|(known, _)| known == name)?;
         Some(node)
     }
@@ -299,7 +299,7 @@ impl<'a> View<'a> {
             _ => parts,
         };
 
-        let mut furthest = Furthest {
+        let mut furthest = DeepestMatch {
             path: String::new(),
             node: self.root(),
             rest: parts.join("/"),
@@ -311,7 +311,7 @@ impl<'a> View<'a> {
             let parts = [&["topics", "byName"], name].concat();
             self.descend(String::new(), self.root(), &parts, &mut furthest.clone())
         });
-        found.ok_or_else(|| self.unknown(furthest))
+        found.ok_or_else(|| self.not_found_error(furthest))
     }
 
     /// Searches depth first; a name consists of one part or, if that leads to no node, of several.
@@ -320,7 +320,7 @@ impl<'a> View<'a> {
         path: String,
         node: Node<'a>,
         parts: &[&str],
-        furthest: &mut Furthest<'a>,
+        furthest: &mut DeepestMatch<'a>,
     ) -> Option<(String, Node<'a>)> {
         if parts.is_empty() {
             return Some((path, node));
@@ -345,12 +345,12 @@ impl<'a> View<'a> {
 
         if path.len() > furthest.path.len() {
             let rest = parts.join("/");
-            *furthest = Furthest { path, node, rest };
+            *furthest = DeepestMatch { path, node, rest };
         }
         None
     }
 
-    fn unknown(self, Furthest { path, node, rest }: Furthest<'a>) -> Unknown {
+    fn not_found_error(self, DeepestMatch { path, node, rest }: DeepestMatch<'a>) -> Unknown {
         let (near, count) = match node {
             Node::Directory(directory) => similar_names(&rest, self.children(directory)),
             Node::Leaf(_) => (Vec::new(), 0),
@@ -370,7 +370,7 @@ const NAME_PARTS_MAX: usize = 16;
 
 /// The deepest node that a selector reached.
 #[derive(Clone)]
-struct Furthest<'a> {
+struct DeepestMatch<'a> {
     path: String,
     node: Node<'a>,
     /// The rest of the selector.
@@ -398,7 +398,7 @@ fn topic_children(topic: TopicRef<'_>) -> Children<'_> {
 }
 
 /// Parses a number in canonical form: no sign, no leading zeros.
-fn number(name: &str) -> Option<i32> {
+fn parse_number(name: &str) -> Option<i32> {
     let number: i32 = name.parse().ok()?;
     (number.to_string() == name).then_some(number)
 }
@@ -436,7 +436,7 @@ impl fmt::Display for Unknown {
 }
 
 /// The maximum number of similar names in an error.
-const NEAR_MAX: usize = 3;
+const SIMILAR_NAMES_MAX: usize = 3;
 
 /// The names of `children` that are most similar to the first part of `selector`, and the number of
 /// all children.
@@ -458,7 +458,7 @@ fn similar_names(selector: &str, children: Children<'_>) -> (Vec<String>, usize)
         if let Some(distance) = distance {
             let at = nearest.partition_point(|(known, _)| *known <= distance);
             nearest.insert(at, (distance, name.into_owned()));
-            nearest.truncate(NEAR_MAX);
+            nearest.truncate(SIMILAR_NAMES_MAX);
         }
     }
     (nearest.into_iter().map(|(_, name)| name).collect(), count)

@@ -15,7 +15,7 @@ use super::nodes::{Directory, Named, Node, View};
 use super::provenance::Provenance;
 
 /// The rows that are aligned with one another and buffered before they are written.
-const BLOCK_ROWS: usize = 1000;
+const ALIGNED_ROWS_MAX: usize = 1000;
 
 /// Writes a node: the entries of a directory, or the value of a leaf.
 ///
@@ -33,7 +33,7 @@ pub fn write(view: View<'_>, node: Node<'_>, out: &mut dyn Write) -> io::Result<
             let mut rows = Vec::from_iter((!header.is_empty()).then_some(header));
             for child in view.children(directory) {
                 rows.push(row(view, directory, child));
-                if rows.len() >= BLOCK_ROWS {
+                if rows.len() >= ALIGNED_ROWS_MAX {
                     write_aligned(&rows, out)?;
                     rows.clear();
                 }
@@ -45,22 +45,22 @@ pub fn write(view: View<'_>, node: Node<'_>, out: &mut dyn Write) -> io::Result<
 
 fn write_leaf(value: &Value, out: &mut dyn Write) -> io::Result<()> {
     let Value::Object(fields) = value else {
-        return writeln!(out, "{}", scalar(value));
+        return writeln!(out, "{}", one_line_value(value));
     };
     let width = fields.keys().map(String::len).max().unwrap_or(0);
     for (name, value) in fields {
-        writeln!(out, "{name:width$}  {}", scalar(value))?;
+        writeln!(out, "{name:width$}  {}", one_line_value(value))?;
     }
     Ok(())
 }
 
 /// A value on one line: texts without quotes, lists and objects separated by commas.
-fn scalar(value: &Value) -> String {
+fn one_line_value(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) => one_line(text),
         Value::Array(values) if values.is_empty() => "-".to_owned(),
-        Value::Array(values) => values.iter().map(scalar).collect::<Vec<_>>().join(", "),
+        Value::Array(values) => values.iter().map(one_line_value).collect::<Vec<_>>().join(", "),
         Value::Object(fields) => {
             if let (2, Some(min), Some(max)) = (fields.len(), fields.get("min"), fields.get("max"))
             {
@@ -68,7 +68,7 @@ fn scalar(value: &Value) -> String {
             }
 
             let each = fields.iter();
-            let each = each.map(|(name, value)| format!("{name}={}", scalar(value)));
+            let each = each.map(|(name, value)| format!("{name}={}", one_line_value(value)));
             each.collect::<Vec<_>>().join(" ")
         }
         Value::Bool(_) | Value::Number(_) => value.to_string(),
@@ -114,8 +114,8 @@ fn row(view: View<'_>, directory: Directory<'_>, (name, node): Named<'_>) -> Vec
             listeners(&controller.endpoints),
         ],
         Node::Leaf(Leaf::Partition(partition)) => partition_row(name, partition),
-        Node::Leaf(Leaf::Provenance(position)) => vec![name, provenance(position)],
-        Node::Leaf(leaf) => vec![name, scalar(&leaf.json(view.show_secrets))],
+        Node::Leaf(Leaf::Provenance(position)) => vec![name, provenance_text(position)],
+        Node::Leaf(leaf) => vec![name, one_line_value(&leaf.json(view.show_secrets))],
         Node::Directory(Directory::Topic(topic)) => {
             let count = topic.partition_count().to_string();
             let other = match directory {
@@ -128,7 +128,7 @@ fn row(view: View<'_>, directory: Directory<'_>, (name, node): Named<'_>) -> Vec
     }
 }
 
-fn provenance(provenance: Provenance) -> String {
+fn provenance_text(provenance: Provenance) -> String {
     if provenance.offset < Offset::ZERO {
         return "empty log".to_owned();
     }
@@ -260,7 +260,7 @@ fn summary(view: View<'_>, directory: Directory<'_>) -> String {
         Directory::Root | Directory::Features | Directory::Quota(_) | Directory::Config(..) => {
             let each = view.children(directory).map(|(name, node)| match node {
                 Node::Leaf(leaf) => {
-                    let value = scalar(&leaf.json(view.show_secrets));
+                    let value = one_line_value(&leaf.json(view.show_secrets));
                     format!("{}={value}", one_line(&name))
                 }
                 Node::Directory(_) => one_line(&name),

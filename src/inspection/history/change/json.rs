@@ -97,7 +97,9 @@ impl Change {
             Self::Scram(_, values) | Self::Token(_, values) => values.map(Value::clone),
             Self::Leader(id, _) => event(json!({"leader": id.0})),
             Self::KraftVersion(level) => event(json!({"kraftVersion": level})),
-            Self::Voters(all) => event(json!({"voters": Value::from_iter(all.iter().map(voter))})),
+            Self::Voters(all) => {
+                event(json!({"voters": Value::from_iter(all.iter().map(voter_json))}))
+            }
             Self::Unknown(reason) => event(json!({"reason": reason})),
             Self::Gap(first, last, is_net) => {
                 event(json!({"firstOffset": first.0, "lastOffset": last.0, "netChanges": is_net}))
@@ -135,7 +137,7 @@ const fn verb(values: &[Value; 2]) -> &'static str {
     }
 }
 
-fn voter(voter: &VoterNode) -> Value {
+fn voter_json(voter: &VoterNode) -> Value {
     let endpoints = voter.endpoints.iter();
     let urls =
         endpoints.map(|(name, host, port)| format!("{name}://{}", HostPort::new(host, *port)));

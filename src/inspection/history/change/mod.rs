@@ -84,7 +84,7 @@ pub enum Change {
     /// A SCRAM credential has changed. As for a token, only the fields that differ are kept.
     Scram(ScramKey, Pair<Value>),
     Token(String, Pair<Value>),
-    // The others do not change the image.
+    // The remaining variants do not change the image.
     Leader(NodeId, Epoch),
     KraftVersion(u16),
     Voters(Vec<VoterNode>),
@@ -204,7 +204,8 @@ pub enum ConfigKind {
     Secret,
 }
 
-/// The fields that differ, without those that every new registration resets.
+/// The fields in which two registrations of a broker differ, except those that every new
+/// registration resets.
 pub fn broker_fields(a: &Broker, b: &Broker) -> Vec<BrokerField> {
     let is_reset = |field: &BrokerField| match field {
         BrokerField::InControlledShutdown => !b.in_controlled_shutdown,

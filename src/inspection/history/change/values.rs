@@ -9,7 +9,8 @@ use kraftd_diagnosis::access::describe_acl;
 
 use super::{Change, Pair};
 
-/// A shorter retention is easy to read in milliseconds.
+/// A retention from this value on is also shown rounded to larger units. A shorter one is easy to
+/// read in milliseconds.
 const ROUNDED_MS_MIN: u64 = 60_000;
 
 impl Change {
@@ -29,7 +30,7 @@ impl Change {
             Self::Topic(name, definitions) => {
                 all.push(name.clone());
                 let configs = definitions.iter().flat_map(|topic| &topic.configs);
-                all.extend(configs.flat_map(|(key, value)| config_pairs(key, value)));
+                all.extend(configs.flat_map(|(key, value)| searchable_config(key, value)));
             }
             Self::Config(config) => {
                 let key = &config.key;
@@ -38,7 +39,7 @@ impl Change {
                     config
                         .values
                         .iter()
-                        .flat_map(|value| config_pairs(key, value)),
+                        .flat_map(|value| searchable_config(key, value)),
                 );
             }
             Self::Quota(entity, key, values) => {
@@ -79,13 +80,14 @@ impl Change {
     }
 }
 
-/// The whole entry, unless only fields of it have changed. The sentence has all of those.
+/// The entry that was added or removed. `None` for a modified entry, whose changed fields are
+/// already in the searchable sentence.
 fn added_or_removed<T>(states: &Pair<T>) -> Option<&T> {
     states.before.as_ref().xor(states.after.as_ref())
 }
 
 /// A config as `key=value`; a time also in larger units.
-fn config_pairs(key: &str, value: &str) -> impl Iterator<Item = String> {
+fn searchable_config(key: &str, value: &str) -> impl Iterator<Item = String> {
     let with_time = config_time(key, value).map(|time| format!("{key}={time}"));
     std::iter::once(format!("{key}={value}")).chain(with_time)
 }

@@ -39,22 +39,22 @@ impl Change {
         let predicate = match self {
             Self::Broker(_, states) => match states.both() {
                 Some((a, b)) => return join(changed_broker(a, b, is_full)),
-                None => whole_broker(states),
+                None => added_or_removed_broker(states),
             },
             Self::Controller(_, states) => match states.both() {
                 Some((a, b)) => return join(changed_controller(a, b, is_full)),
-                None => presence(states, ["registered", "unregistered", ""]),
+                None => change_verb(states, ["registered", "unregistered", ""]),
             },
             Self::Partition(partition) if partition.values.both().is_some() => {
                 return join(changed_partition(partition, is_full));
             }
-            Self::Partition(partition) => whole_partition(partition),
-            Self::Topic(_, states) if is_full => full_topic(states),
-            Self::Topic(_, states) => short_topic(states),
+            Self::Partition(partition) => added_or_removed_partition(partition),
+            Self::Topic(_, states) if is_full => full_topic_text(states),
+            Self::Topic(_, states) => short_topic_text(states),
             Self::Token(_, states) => {
-                presence(states, ["created", "removed", "renewed or changed"])
+                change_verb(states, ["created", "removed", "renewed or changed"])
             }
-            _ => return self.clause(style),
+            _ => return self.text_without_subject(style),
         };
 
         if is_full {
@@ -65,21 +65,21 @@ impl Change {
     }
 
     /// The text of a change whose words need no subject.
-    fn clause(&self, style: Style) -> String {
+    fn text_without_subject(&self, style: Style) -> String {
         match self {
             Self::Config(config) if config.kind == ConfigKind::Plain && style == Style::Line => {
-                let short = || value(config.values.map(|text| short_value(&config.key, text)));
+                let short = || value_change(config.values.map(|text| short_value(&config.key, text)));
                 let both = config.values.both();
-                let long = both.and_then(|(old, new)| long_value(old, new));
+                let long = both.and_then(|(old, new)| long_value_diff(old, new));
                 long.unwrap_or_else(short)
             }
-            Self::Acl(_, acls) => match acls.map(acl) {
+            Self::Acl(_, acls) => match acls.map(acl_text) {
                 [None, Some(new)] => format!("added: {new}"),
                 [Some(old), None] => format!("removed: {old}"),
-                both => value(both),
+                both => value_change(both),
             },
             Self::Scram(_, states) => {
-                let verb = presence(states, ["set", "removed", "changed"]);
+                let verb = change_verb(states, ["set", "removed", "changed"]);
                 format!("credential {verb}")
             }
             Self::Leader(id, epoch) => format!("controller {id} leads epoch {epoch}"),
@@ -94,13 +94,13 @@ impl Change {
             }
             _ => match self.values() {
                 [Some(old), Some(new)] if old == new && old == REDACTED => "secret changed".into(),
-                values => value(values.map(|value| value.map(plain))),
+                values => value_change(values.map(|value| value.map(unquoted))),
             },
         }
     }
 }
 
-fn plain(value: Value) -> String {
+fn unquoted(value: Value) -> String {
     match value {
         Value::String(text) if text.is_empty() => "\"\"".to_owned(),
         Value::String(text) => text,
@@ -125,7 +125,7 @@ fn short_value(key: &str, value: &str) -> String {
 
 /// Describes the difference between two config values that are too long for a line. Showing only
 /// their beginnings would often show the same text twice.
-fn long_value(old: &str, new: &str) -> Option<String> {
+fn long_value_diff(old: &str, new: &str) -> Option<String> {
     if !is_shortened(old) && !is_shortened(new) {
         return None;
     }
@@ -159,7 +159,7 @@ pub fn is_shortened(value: &str) -> bool {
     quote(value) != OneLine(value).to_string()
 }
 
-fn value(values: [Option<String>; 2]) -> String {
+fn value_change(values: [Option<String>; 2]) -> String {
     match values {
         [Some(old), Some(new)] => format!("{old} -> {new}"),
         [None, Some(new)] => format!("set to {new}"),
@@ -167,12 +167,12 @@ fn value(values: [Option<String>; 2]) -> String {
     }
 }
 
-fn field(name: &str, old: impl ToString, new: impl ToString) -> String {
+fn field_change(name: &str, old: impl ToString, new: impl ToString) -> String {
     format!("{name} {} -> {}", old.to_string(), new.to_string())
 }
 
-/// The first word for an added entry, the second for a removed one, else the third.
-fn presence<T>(pair: &Pair<T>, [added, removed, changed]: [&str; 3]) -> String {
+/// Selects the verb for an entry that was added, removed or changed.
+fn change_verb<T>(pair: &Pair<T>, [added, removed, changed]: [&str; 3]) -> String {
     match (&pair.before, &pair.after) {
         (None, _) => added.to_owned(),
         (_, None) => removed.to_owned(),
@@ -180,21 +180,21 @@ fn presence<T>(pair: &Pair<T>, [added, removed, changed]: [&str; 3]) -> String {
     }
 }
 
-fn numbers(ids: &[i32]) -> String {
+fn id_list(ids: &[i32]) -> String {
     match ids {
         [] => "none".to_owned(),
         _ => text::numbers(ids),
     }
 }
 
-fn uuids(ids: &[Uuid]) -> String {
+fn uuid_list(ids: &[Uuid]) -> String {
     match ids {
         [] => "none".to_owned(),
         _ => Vec::from_iter(ids.iter().copied().map(base64url)).join(","),
     }
 }
 
-fn full_topic(pair: &Pair<Definition>) -> String {
+fn full_topic_text(pair: &Pair<Definition>) -> String {
     let size = |topic: &Definition| {
         let partitions = counted(topic.partitions, "partition");
         format!("{partitions}, id {}", base64url(topic.id))
@@ -206,7 +206,7 @@ fn full_topic(pair: &Pair<Definition>) -> String {
     }
 }
 
-fn short_topic(pair: &Pair<Definition>) -> String {
+fn short_topic_text(pair: &Pair<Definition>) -> String {
     let details = pair.iter().last().map(|topic| {
         let sizes = [
             count(topic.partitions, "partition"),
@@ -216,21 +216,22 @@ fn short_topic(pair: &Pair<Definition>) -> String {
         let configs = configs.map(|(key, value)| format!("{key}={}", short_value(key, value)));
         list(sizes.into_iter().chain(configs))
     });
-    let verb = presence(pair, ["created", "deleted", "deleted and created again"]);
+    let verb = change_verb(pair, ["created", "deleted", "deleted and created again"]);
     format!("{verb} ({})", details.unwrap_or_default())
 }
 
-fn whole_partition(change: &PartitionChange) -> String {
+fn added_or_removed_partition(change: &PartitionChange) -> String {
     let states = &change.values;
-    match states.map(|state| (state.leader, numbers(&state.replicas))) {
+    match states.map(|state| (state.leader, id_list(&state.replicas))) {
         [_, Some((-1, replicas))] => format!("added: no leader, replicas {replicas}"),
         [_, Some((id, replicas))] => format!("added: leader {id}, replicas {replicas}"),
         [old, None] => format!("removed: replicas {}", old.unwrap_or_default().1),
     }
 }
 
-/// The kind of an election and the end of its comparison, to follow "elected".
-fn election(change: &PartitionChange) -> String {
+/// The words that follow "elected": whether the election was unclean, and the result of comparing
+/// the replicas' logs.
+fn election_suffix(change: &PartitionChange) -> String {
     let kind = match &change.rescue {
         Some(rescue) if rescue.is_unclean => {
             let ends = rescue.ends();
@@ -256,15 +257,15 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
     };
     fields.sort_by_key(|field| !matches!(field, F::Leader | F::LeaderEpoch));
 
-    let list = |name: &str, old: &[i32], new: &[i32]| field(name, numbers(old), numbers(new));
-    let how = election(change);
+    let list = |name: &str, old: &[i32], new: &[i32]| field_change(name, id_list(old), id_list(new));
+    let how = election_suffix(change);
     let isr = match change.isr_change() {
         (true, false) => "ISR shrank",
         (false, true) => "ISR grew",
         (true, true) => "ISR changed",
         (false, false) => "ISR reordered",
     };
-    let epoch = || field("leader epoch", a.leader_epoch, b.leader_epoch);
+    let epoch = || field_change("leader epoch", a.leader_epoch, b.leader_epoch);
 
     let clauses = fields.iter().filter_map(|changed| {
         Some(match changed {
@@ -298,23 +299,23 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
                     .to_owned()
             }
             F::Directories if !is_full && fields.contains(&F::Replicas) => return None,
-            F::Directories => directories(&a.directories, &b.directories),
+            F::Directories => directory_change(&a.directories, &b.directories),
             F::Recovering if change.rescue.is_some() => return None,
             F::Recovering if b.recovering => "recovering from unclean election".to_owned(),
             F::Recovering => "recovered".to_owned(),
-            // Every change increments it, so it is shown only if nothing else differs.
+            // Every change bumps the partition epoch, so it is shown only if it alone differs.
             F::PartitionEpoch if fields.len() > 1 => return None,
-            F::PartitionEpoch => field("partition epoch", a.partition_epoch, b.partition_epoch),
+            F::PartitionEpoch => field_change("partition epoch", a.partition_epoch, b.partition_epoch),
         })
     });
     clauses.collect()
 }
 
-fn directories(old: &[Uuid], new: &[Uuid]) -> String {
-    field("directories", uuids(old), uuids(new))
+fn directory_change(old: &[Uuid], new: &[Uuid]) -> String {
+    field_change("directories", uuid_list(old), uuid_list(new))
 }
 
-fn whole_broker(pair: &Pair<Broker>) -> String {
+fn added_or_removed_broker(pair: &Pair<Broker>) -> String {
     match pair.map(|broker| (broker.epoch.0, broker.fenced)) {
         [_, Some((epoch, true))] => format!("registered, epoch {epoch}, fenced"),
         [_, Some((epoch, false))] => format!("registered, epoch {epoch}, unfenced"),
@@ -322,24 +323,24 @@ fn whole_broker(pair: &Pair<Broker>) -> String {
     }
 }
 
-const FEATURES: &str = "supported features changed";
+const FEATURES_CHANGED: &str = "supported features changed";
 
 fn changed_broker(a: &Broker, b: &Broker, is_full: bool) -> Vec<String> {
     use BrokerField as F;
     let rack = |broker: &Broker| broker.rack.clone().unwrap_or_else(|| "none".to_owned());
     let cordoned = |broker: &Broker| match &broker.cordoned_directories {
-        Some(directories) => uuids(directories),
+        Some(directories) => uuid_list(directories),
         None => "unknown".to_owned(),
     };
     let mut fields = broker_fields(a, b);
     fields.retain(|field| is_full || *field != F::Incarnation);
 
     let clauses = fields.into_iter().map(|changed| match changed {
-        F::Epoch => field("registered again, epoch", a.epoch, b.epoch),
-        F::Incarnation => incarnation(a.incarnation, b.incarnation),
-        F::Endpoints => listeners(&a.endpoints, &b.endpoints),
-        F::Features => FEATURES.into(),
-        F::Rack => field("rack", rack(a), rack(b)),
+        F::Epoch => field_change("registered again, epoch", a.epoch, b.epoch),
+        F::Incarnation => incarnation_change(a.incarnation, b.incarnation),
+        F::Endpoints => listener_change(&a.endpoints, &b.endpoints),
+        F::Features => FEATURES_CHANGED.into(),
+        F::Rack => field_change("rack", rack(a), rack(b)),
         F::Fenced if b.fenced => "fenced".into(),
         F::Fenced => "unfenced".into(),
         F::InControlledShutdown if b.in_controlled_shutdown => "controlled shutdown started".into(),
@@ -347,37 +348,37 @@ fn changed_broker(a: &Broker, b: &Broker, is_full: bool) -> Vec<String> {
         F::IsMigrating if b.is_migrating => "migrating".into(),
         F::IsMigrating => "no longer migrating".into(),
         F::Directories if a.epoch == b.epoch && b.directories.len() < a.directories.len() => {
-            let both = directories(&a.directories, &b.directories);
+            let both = directory_change(&a.directories, &b.directories);
             format!("lost a log directory: {both}")
         }
-        F::Directories => directories(&a.directories, &b.directories),
-        F::Cordoned => field("cordoned directories", cordoned(a), cordoned(b)),
+        F::Directories => directory_change(&a.directories, &b.directories),
+        F::Cordoned => field_change("cordoned directories", cordoned(a), cordoned(b)),
     });
     clauses.collect()
 }
 
-fn incarnation(old: Uuid, new: Uuid) -> String {
-    field("incarnation", base64url(old), base64url(new))
+fn incarnation_change(old: Uuid, new: Uuid) -> String {
+    field_change("incarnation", base64url(old), base64url(new))
 }
 
-fn listeners(a: &[Endpoint], b: &[Endpoint]) -> String {
-    field("listeners", text::listeners(a), text::listeners(b))
+fn listener_change(a: &[Endpoint], b: &[Endpoint]) -> String {
+    field_change("listeners", text::listeners(a), text::listeners(b))
 }
 
 fn changed_controller(a: &Controller, b: &Controller, is_full: bool) -> Vec<String> {
-    let ids = is_full.then(|| incarnation(a.incarnation, b.incarnation));
+    let ids = is_full.then(|| incarnation_change(a.incarnation, b.incarnation));
     let again = list(["registered again".to_owned()].into_iter().chain(ids));
     let migration = "readiness for a migration from ZooKeeper changed";
     let clauses = [
         (a.incarnation != b.incarnation).then_some(again),
-        (a.endpoints != b.endpoints).then(|| listeners(&a.endpoints, &b.endpoints)),
-        (a.features != b.features).then(|| FEATURES.to_owned()),
+        (a.endpoints != b.endpoints).then(|| listener_change(&a.endpoints, &b.endpoints)),
+        (a.features != b.features).then(|| FEATURES_CHANGED.to_owned()),
         (a.zk_migration_ready != b.zk_migration_ready).then(|| migration.to_owned()),
     ];
     clauses.into_iter().flatten().collect()
 }
 
-fn acl(acl: &Acl) -> String {
+fn acl_text(acl: &Acl) -> String {
     format!(
         "{} {} {} on {} {} ({}) from {}",
         acl.principal,
@@ -392,7 +393,7 @@ fn acl(acl: &Acl) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::long_value;
+    use super::long_value_diff;
 
     #[test]
     fn long_value_shows_its_difference() {
@@ -417,10 +418,10 @@ mod tests {
                 &format!("...{context}a -> ...{context}b"),
             ),
         ] {
-            assert_eq!(long_value(&old, &new).unwrap(), expected);
+            assert_eq!(long_value_diff(&old, &new).unwrap(), expected);
         }
 
-        assert_eq!(long_value("compact", "compact,delete"), None);
-        assert_eq!(long_value(&format!("a{text}"), &text), None);
+        assert_eq!(long_value_diff("compact", "compact,delete"), None);
+        assert_eq!(long_value_diff(&format!("a{text}"), &text), None);
     }
 }

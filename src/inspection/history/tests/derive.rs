@@ -17,7 +17,7 @@ use kraftd_core::types::features::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION}
 use kraftd_core::types::{Epoch, Offset, SplitMix, Timestamp, Uuid};
 
 use crate::inspection::history::change::Change;
-use crate::inspection::history::diff::compare;
+use crate::inspection::history::diff::compare_images;
 use crate::inspection::history::feed::Feed;
 
 /// Makes random records about few entries, so that they often replace or repeat each other. Some of
@@ -269,7 +269,7 @@ fn events_of_random_logs_equal_the_differences_between_images() {
                         ));
                     }
                 }
-                compare(&before, &image, show_secrets, |change| {
+                compare_images(&before, &image, show_secrets, |change| {
                     expected.push((offset, change))
                 });
             }

@@ -19,14 +19,14 @@ const AUTHENTICATION_CONFIGS: [&str; 6] = [
 ];
 
 /// Turns the commands of `step` into comments if they can widen access, and says why.
-pub(super) fn mark(now: &Image, step: &mut Step<'_>) {
+pub(super) fn mark_wider_access(now: &Image, step: &mut Step<'_>) {
     let mut actions = step.remedies.iter().map(|remedy| &remedy.action);
-    if let Some(effect) = actions.find_map(|action| widening(now, action)) {
+    if let Some(effect) = actions.find_map(|action| access_widening(now, action)) {
         step.require_consent(&format!("Undoing this change {effect}."));
     }
 }
 
-fn widening(now: &Image, action: &Action) -> Option<&'static str> {
+fn access_widening(now: &Image, action: &Action) -> Option<&'static str> {
     match action {
         Action::AddAcl(acl) if acl.permission_type == ALLOW => {
             Some("grants a permission that was revoked")

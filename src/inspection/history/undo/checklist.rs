@@ -31,29 +31,29 @@ pub enum Progress {
 
 /// An entry of the metadata that a command sets.
 #[derive(PartialEq, Eq, Hash)]
-enum Entry {
+enum MetadataEntry {
     PartitionCount(String),
     Config(ConfigResource, String),
     Quota(QuotaEntity, String),
     Acl(Acl),
 }
 
-/// The value of an [`Entry`] as text; `None` if the entry does not exist.
-type Value = Option<String>;
+/// The value of an [`MetadataEntry`] as text; `None` if the entry does not exist.
+type EntryValue = Option<String>;
 
 /// The values that an entry has while the commands run.
 struct PlannedValues {
     /// The id of the entry's topic, if that existed when the undo was planned.
     topic_id: Option<Uuid>,
-    initial: Value,
+    initial: EntryValue,
     /// The number of each command that sets the entry, with its value.
-    by_command: Vec<(usize, Value)>,
+    by_command: Vec<(usize, EntryValue)>,
 }
 
 /// The steps of an undo, with the values that their commands set.
 pub struct Checklist {
     pub steps: Vec<ListedStep>,
-    entries: HashMap<Entry, PlannedValues>,
+    entries: HashMap<MetadataEntry, PlannedValues>,
 }
 
 impl Checklist {
@@ -66,7 +66,7 @@ impl Checklist {
         for step in steps {
             let commands = Vec::from_iter(step.listed_commands());
             for (number, command) in (command_count..).zip(&commands) {
-                for (entry, value) in effects(&command.action, &step.event.change) {
+                for (entry, value) in entries_set_by(&command.action, &step.event.change) {
                     let planned = entries
                         .entry(entry)
                         .or_insert_with_key(|entry| PlannedValues {
@@ -127,14 +127,14 @@ impl Checklist {
 }
 
 /// The entries that `action` sets to undo `change`, with their values.
-fn effects(action: &Action, change: &Change) -> Vec<(Entry, Value)> {
+fn entries_set_by(action: &Action, change: &Change) -> Vec<(MetadataEntry, EntryValue)> {
     let config = |target: &ConfigResource, key: &str, value: Option<&String>| {
         // A command can address a cluster default through the placeholder broker.
         let resource = match change {
             Change::Config(changed) => &changed.resource,
             _ => target,
         };
-        let entry = Entry::Config(resource.clone(), key.to_owned());
+        let entry = MetadataEntry::Config(resource.clone(), key.to_owned());
         (entry, value.cloned())
     };
 
@@ -146,7 +146,7 @@ fn effects(action: &Action, change: &Change) -> Vec<(Entry, Value)> {
             ..
         } => {
             let topic = ConfigResource::topic(name);
-            let count = Entry::PartitionCount(name.clone());
+            let count = MetadataEntry::PartitionCount(name.clone());
             let mut all = vec![(count, Some(partitions.to_string()))];
             for (key, value) in configs {
                 all.push(config(&topic, key, Some(value)));
@@ -158,16 +158,16 @@ fn effects(action: &Action, change: &Change) -> Vec<(Entry, Value)> {
             Vec::from_iter(keys.iter().map(|key| config(target, key, None)))
         }
         Action::SetQuota(entity, key, value) => {
-            vec![(Entry::Quota(entity.clone(), key.clone()), value.clone())]
+            vec![(MetadataEntry::Quota(entity.clone(), key.clone()), value.clone())]
         }
-        Action::AddAcl(acl) => vec![(Entry::Acl(acl.clone()), Some(String::new()))],
-        Action::RemoveAcl(acl) => vec![(Entry::Acl(acl.clone()), None)],
+        Action::AddAcl(acl) => vec![(MetadataEntry::Acl(acl.clone()), Some(String::new()))],
+        Action::RemoveAcl(acl) => vec![(MetadataEntry::Acl(acl.clone()), None)],
         _ => Vec::new(),
     }
 }
 
-impl Entry {
-    fn value(&self, image: &Image) -> Value {
+impl MetadataEntry {
+    fn value(&self, image: &Image) -> EntryValue {
         match self {
             Self::PartitionCount(name) => {
                 Some(image.topic_by_name(name)?.partition_count().to_string())

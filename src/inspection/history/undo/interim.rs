@@ -11,32 +11,33 @@ use kraftd_diagnosis::remedies::{Action, MayLose};
 
 use super::step::Step;
 
-const PURPOSE: &str = "This command raises the short limit at once, and deletes nothing. The \
-    command that undoes the change is a comment below.";
-const NO_LIMIT: &str = "The value -1 sets no limit: watch the disks until you have replaced it.";
+const INTERIM_STEP_NOTE: &str = "This command raises the short limit at once, and deletes nothing. \
+    The command that undoes the change is a comment below.";
+const NO_LIMIT_NOTE: &str =
+    "The value -1 sets no limit: watch the disks until you have replaced it.";
 
-/// The longest limits that the script restores at brokers, by the name of the config at a topic.
-type ComingDefaults = BTreeMap<String, i64>;
+/// The longest retention defaults that the undo script restores on brokers, by topic config name.
+type RestoredDefaults = BTreeMap<String, i64>;
 
 /// Puts each interim step where its change would be undone, because Kafka validates a config
 /// against others: the next step may restore a `local.retention.ms` above the short retention.
-pub(super) fn add<'e>(
+pub(super) fn insert_steps<'e>(
     now: &Image,
     defaults: &ReportedDefaults,
     steps: Vec<Step<'e>>,
 ) -> Vec<Step<'e>> {
-    let coming_defaults = coming_defaults(now, defaults, &steps);
+    let restored_defaults = restored_defaults(now, defaults, &steps);
 
     let mut all = Vec::with_capacity(steps.len());
     for step in steps {
-        all.extend(interim_step(now, defaults, &coming_defaults, &step));
+        all.extend(interim_step(now, defaults, &restored_defaults, &step));
         all.push(step);
     }
     all
 }
 
-fn coming_defaults(now: &Image, defaults: &ReportedDefaults, steps: &[Step<'_>]) -> ComingDefaults {
-    let mut coming = ComingDefaults::new();
+fn restored_defaults(now: &Image, defaults: &ReportedDefaults, steps: &[Step<'_>]) -> RestoredDefaults {
+    let mut coming = RestoredDefaults::new();
     for edit in steps.iter().filter_map(Step::config_edit) {
         if edit.resource.kind == configs::BROKER
             && let Some(limit) = defaults.effect_of(now, edit).longest_limit()
@@ -51,7 +52,7 @@ fn coming_defaults(now: &Image, defaults: &ReportedDefaults, steps: &[Step<'_>])
 fn interim_step<'e>(
     now: &Image,
     defaults: &ReportedDefaults,
-    coming_defaults: &ComingDefaults,
+    restored_defaults: &RestoredDefaults,
     step: &Step<'e>,
 ) -> Option<Step<'e>> {
     let edit = step.config_edit()?;
@@ -61,17 +62,17 @@ fn interim_step<'e>(
 
     // The same mistake may have shortened the brokers' default too, which the script restores.
     let will_inherit = edit.resource.kind == configs::TOPIC && edit.value.is_none();
-    let coming_default = if will_inherit {
-        coming_defaults.get(edit.topic_key()).copied()
+    let restored_default = if will_inherit {
+        restored_defaults.get(edit.topic_key()).copied()
     } else {
         None
     };
     let effect = defaults.effect_of(now, edit);
-    let value = effect.safe_longer_limit(coming_default)?;
+    let value = effect.safe_longer_limit(restored_default)?;
 
-    let mut notes = vec![PURPOSE.to_owned()];
+    let mut notes = vec![INTERIM_STEP_NOTE.to_owned()];
     if value == UNLIMITED {
-        notes.push(NO_LIMIT.to_owned());
+        notes.push(NO_LIMIT_NOTE.to_owned());
     }
     let resource = edit.resource.clone();
     let action = Action::SetConfig(resource, edit.key.to_owned(), value.to_string());

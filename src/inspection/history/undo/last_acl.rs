@@ -11,14 +11,15 @@ use super::step::Step;
 
 /// Adds a note to each step that removes a resource's last ACL or adds its first one, and turns the
 /// command into a comment.
-pub(super) fn mark(now: &Acls, steps: &mut [Step<'_>]) {
+pub(super) fn mark_first_and_last_acls(now: &Acls, steps: &mut [Step<'_>]) {
     let remedies = steps.iter().flat_map(|step| &step.remedies);
     let removed = HashSet::<Acl>::from_iter(remedies.filter_map(|remedy| match &remedy.action {
         Action::RemoveAcl(acl) => Some(acl.clone()),
         _ => None,
     }));
-    // Only an ACL that outlasts the whole script counts, whichever of its lines the user runs.
-    // Many ACLs can have one resource, so each resource is searched once.
+    // A resource is sure to keep an ACL only if no command of the script removes that ACL, because
+    // the user may run any subset of the commands. Many ACLs can share one resource, so the result
+    // is cached for each resource.
     let mut is_listed_by_resource = HashMap::new();
     let mut stays_listed = |acl: &Acl| {
         let name = acl.resource_name.clone();

@@ -33,8 +33,8 @@ use crate::inspection::history::feed::Event;
 pub const PREFACE: &str = "Run this with sh. Set BOOTSTRAP to HOST:PORT of a broker and, for TLS \
                            or SASL, COMMAND_CONFIG to a client config file.";
 
-/// An action, or why there is none.
-type Undo = Result<Action, &'static str>;
+/// The action that undoes a change, or the reason why there is none.
+type UndoAction = Result<Action, &'static str>;
 
 /// Whether the undo script has a command or a note for this change.
 pub fn is_relevant(change: &Change) -> bool {
@@ -56,7 +56,7 @@ pub fn steps<'e>(
     topic: Option<&str>,
     events: impl IntoIterator<Item = &'e Event>,
 ) -> Vec<Step<'e>> {
-    let mut state = State {
+    let mut state = UndoPlanner {
         now,
         topics: BTreeMap::new(),
         configs: BTreeMap::new(),
@@ -107,22 +107,22 @@ pub fn steps<'e>(
 
     let mut steps = net::of(events.into_iter().map(step_of).collect());
     for step in &mut steps {
-        risk::mark(now, defaults, step);
+        risk::mark_risks(now, defaults, step);
     }
-    steps = interim::add(now, defaults, steps);
+    steps = interim::insert_steps(now, defaults, steps);
     if let Some(topic) = topic {
-        confine(&mut steps, topic);
+        confine_to_topic(&mut steps, topic);
     }
-    last_acl::mark(now.acls(), &mut steps);
+    last_acl::mark_first_and_last_acls(now.acls(), &mut steps);
     for step in &mut steps {
-        access::mark(now, step);
+        access::mark_wider_access(now, step);
     }
     order::sort(now, &mut steps);
     steps
 }
 
 /// Removes the commands for ACLs that also match other topics than `topic`.
-fn confine(steps: &mut [Step<'_>], topic: &str) {
+fn confine_to_topic(steps: &mut [Step<'_>], topic: &str) {
     const LITERAL: i8 = 3;
     let is_wider = |acl: &Acl| acl.pattern_type != LITERAL || acl.resource_name != topic;
     for step in steps {
@@ -148,7 +148,7 @@ pub fn deletion<'e>(
     })
 }
 
-/// What the steps so far have learned about a topic.
+/// What the undo steps planned so far imply for a topic name.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Topic {
     /// The script recreates the topic, which had this id.
@@ -157,8 +157,8 @@ enum Topic {
     Other,
 }
 
-/// The metadata after the commands so far.
-struct State<'a, 'e> {
+/// Plans the undo steps, and tracks the metadata as it will be after the commands planned so far.
+struct UndoPlanner<'a, 'e> {
     now: &'a Image,
     topics: BTreeMap<&'e str, Topic>,
     configs: BTreeMap<(ConfigResource, &'e str), Option<String>>,
@@ -168,8 +168,8 @@ struct State<'a, 'e> {
     has_any_elr: OnceCell<bool>,
 }
 
-impl<'e> State<'_, 'e> {
-    fn undo(&mut self, change: &'e Change, notes: &mut Vec<String>) -> Vec<Undo> {
+impl<'e> UndoPlanner<'_, 'e> {
+    fn undo(&mut self, change: &'e Change, notes: &mut Vec<String>) -> Vec<UndoAction> {
         let outcome = match change {
             Change::Topic(name, states) => self.topic(name, states.before.as_ref(), notes),
             Change::Config(config) if config.kind == ConfigKind::Plain => self.config(config),
@@ -177,7 +177,7 @@ impl<'e> State<'_, 'e> {
                 let now = self.now.quotas().get(entity).and_then(|all| all.get(key));
                 let value = self.quotas.entry((entity, key));
                 let value = value.or_insert_with(|| now.map(f64::to_string));
-                restore(value, values.map(f64::to_string), |old| {
+                restore_value(value, values.map(f64::to_string), |old| {
                     Action::SetQuota(entity.clone(), key.clone(), old)
                 })
             }
@@ -201,7 +201,7 @@ impl<'e> State<'_, 'e> {
         name: &'e str,
         before: Option<&'e Definition>,
         notes: &mut Vec<String>,
-    ) -> Result<Vec<Undo>, NotUndone> {
+    ) -> Result<Vec<UndoAction>, NotUndone> {
         let known = self.topics.insert(name, Topic::Other);
         let Some(definition) = before else {
             return Err(NotUndone::WouldDeleteTopic);
@@ -239,7 +239,7 @@ impl<'e> State<'_, 'e> {
         }
         notes.extend(obstacle.map(|why| format!("The assignment is not restored: {why}.")));
 
-        let configs = self.settable(definition, notes).into_iter();
+        let configs = self.settable_configs(definition, notes).into_iter();
         // Further commands set the values that `--config` cannot.
         let (configs, others): (Vec<_>, Vec<_>) =
             configs.partition(|(_, value)| is_plain_config_value(value));
@@ -259,8 +259,8 @@ impl<'e> State<'_, 'e> {
         Ok(actions)
     }
 
-    /// The configs that the new topic can get. Each other one gets a note.
-    fn settable(&self, definition: &Definition, notes: &mut Vec<String>) -> Vec<(String, String)> {
+    /// The configs that can be set on the recreated topic. Adds a note for each config that cannot.
+    fn settable_configs(&self, definition: &Definition, notes: &mut Vec<String>) -> Vec<(String, String)> {
         let configs = definition.configs.iter().cloned();
         let (settable, refused): (Vec<_>, Vec<_>) =
             configs.partition(|(key, value)| is_settable(self.now, configs::TOPIC, key, value));
@@ -295,7 +295,7 @@ impl<'e> State<'_, 'e> {
         (!assignment.split(',').all(is_valid)).then_some(why)
     }
 
-    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<Undo>, NotUndone> {
+    fn config(&mut self, change: &'e ConfigChange) -> Result<Vec<UndoAction>, NotUndone> {
         let resource = &change.resource;
         let key = &*change.key;
         let values = &change.values;
@@ -327,7 +327,7 @@ impl<'e> State<'_, 'e> {
         let now = self.now.config(resource).and_then(|all| all.get(key));
         let value = self.configs.entry((resource.clone(), key));
         let value = value.or_insert_with(|| now.map(str::to_owned));
-        restore(value, values.map(String::clone), |old| match old {
+        restore_value(value, values.map(String::clone), |old| match old {
             Some(old) => Action::SetConfig(target, key.to_owned(), old),
             None => Action::DeleteConfigs(target, vec![key.to_owned()]),
         })
@@ -359,7 +359,7 @@ impl<'e> State<'_, 'e> {
         Ok(())
     }
 
-    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<Undo>, NotUndone> {
+    fn acl(&mut self, Pair { before, after }: &'e Pair<Acl>) -> Result<Vec<UndoAction>, NotUndone> {
         let mut actions = Vec::new();
         for (acl, adds) in [(after, false), (before, true)] {
             let Some(acl) = acl else { continue };
@@ -379,12 +379,13 @@ impl<'e> State<'_, 'e> {
     }
 }
 
-/// Sets `value` back, unless a later change has replaced it.
-fn restore(
+/// Resets `value` to `before`, and returns the action that does so in the cluster. Fails if a later
+/// change has replaced the value.
+fn restore_value(
     value: &mut Option<String>,
     [before, after]: [Option<String>; 2],
     action: impl FnOnce(Option<String>) -> Action,
-) -> Result<Vec<Undo>, NotUndone> {
+) -> Result<Vec<UndoAction>, NotUndone> {
     if *value == before {
         return Err(NotUndone::OldValueIsBack);
     }

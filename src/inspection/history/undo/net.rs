@@ -13,25 +13,25 @@ use crate::inspection::history::feed::Event;
 
 /// An entry of the metadata that has one value at a time.
 #[derive(PartialEq, Eq, Hash)]
-enum Entry<'e> {
+enum MetadataEntry<'e> {
     Config(i8, &'e str, &'e str, Option<Uuid>),
     Quota(&'e QuotaEntity, &'e str),
     Acl(&'e Acl),
 }
 
 /// The entry of a change, with its values before and after.
-fn entry(change: &Change) -> Option<(Entry<'_>, [Option<String>; 2])> {
+fn changed_entry(change: &Change) -> Option<(MetadataEntry<'_>, [Option<String>; 2])> {
     Some(match change {
         Change::Config(config) => {
             let ConfigResource { kind, name } = &config.resource;
-            let entry = Entry::Config(*kind, name, &config.key, config.topic_id);
+            let entry = MetadataEntry::Config(*kind, name, &config.key, config.topic_id);
             (entry, config.values.map(String::clone))
         }
         Change::Quota(entity, key, values) => {
-            (Entry::Quota(entity, key), values.map(f64::to_string))
+            (MetadataEntry::Quota(entity, key), values.map(f64::to_string))
         }
         Change::Acl(_, acls) if acls.both().is_none() => {
-            (Entry::Acl(acls.iter().next()?), acls.map(|_| String::new()))
+            (MetadataEntry::Acl(acls.iter().next()?), acls.map(|_| String::new()))
         }
         _ => return None,
     })
@@ -73,7 +73,7 @@ pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
     let mut is_kept = vec![true; steps.len()];
     for (at, step) in steps.iter().enumerate() {
         if !step.remedies.is_empty()
-            && let Some((entry, [before, after])) = entry(&step.event.change)
+            && let Some((entry, [before, after])) = changed_entry(&step.event.change)
         {
             let (present, last) = ends.entry(entry).or_insert((after, at));
             is_kept[std::mem::replace(last, at)] = false;
@@ -87,7 +87,8 @@ pub(super) fn of(steps: Vec<Step<'_>>) -> Vec<Step<'_>> {
     steps
 }
 
-/// A topic that the script creates gets its oldest values at once.
+/// Folds the config steps of a recreated topic into its `--create` command, so that the topic
+/// starts with its oldest values.
 fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
     let mut creations = BTreeMap::new();
     let mut is_kept = vec![true; steps.len()];
@@ -105,7 +106,7 @@ fn create_with_old_values(steps: &mut Vec<Step<'_>>) {
             continue;
         };
 
-        // `--config` cannot set every value.
+        // A value that `kafka-topics.sh --config` cannot express keeps its own step.
         let plain_value = value.as_ref().filter(|value| is_plain_config_value(value));
         is_kept[at] = value.is_some() && plain_value.is_none();
 

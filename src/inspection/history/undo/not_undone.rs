@@ -4,7 +4,7 @@ use kraftd_core::controller::RECORDS_PER_OPERATION_MAX;
 use kraftd_core::types::format::{count, number};
 use kraftd_core::types::quote;
 
-const CHANGED: &str = "it has changed again since";
+const CHANGED_AGAIN: &str = "it has changed again since";
 
 /// The message is the second half of [`Self::note`].
 #[derive(Debug, thiserror::Error)]
@@ -13,7 +13,7 @@ pub(super) enum NotUndone {
     AclIsBack { exists: bool },
     #[error("the controller maintains this list itself")]
     KeptByController,
-    #[error("{CHANGED}; a later topic has this name")]
+    #[error("{CHANGED_AGAIN}; a later topic has this name")]
     NameReused,
     #[error("no broker that can take new replicas is running")]
     NoActiveBroker,
@@ -34,9 +34,12 @@ pub(super) enum NotUndone {
         number(RECORDS_PER_OPERATION_MAX)
     )]
     TooManyRecords,
-    #[error("{CHANGED}; the topic was deleted")]
+    #[error("{CHANGED_AGAIN}; the topic was deleted")]
     TopicDeleted,
-    #[error("{CHANGED}; it is now {}", now.as_deref().map_or_else(|| "not set".to_owned(), quote))]
+    #[error(
+        "{CHANGED_AGAIN}; it is now {}",
+        now.as_deref().map_or_else(|| "not set".to_owned(), quote)
+    )]
     ValueChanged { now: Option<String> },
     #[error(
         "undoing this change would clear the ELR of partitions. Repair the partitions first; see \

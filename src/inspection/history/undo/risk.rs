@@ -12,13 +12,13 @@ use kraftd_diagnosis::remedies::{Action, LOWER_MIN_ISR_WARNING, MayLose};
 use super::step::Step;
 use crate::inspection::history::change::Change;
 
-const UNREPORTED: &str = "A broker's default for this config is unknown. To read it, kraftd \
-    needs --bootstrap-server, and that broker must run and have applied its dynamic configs. Until \
-    you decide, brokers keep deleting by the present value.";
+const UNKNOWN_DEFAULT_NOTE: &str = "A broker's default for this config is unknown. To read it, \
+    kraftd needs --bootstrap-server, and that broker must run and have applied its dynamic \
+    configs. Until you decide, brokers keep deleting by the present value.";
 
 /// Adds notes on the risks of a step. A command that can cost messages becomes a comment, and one
 /// that Kafka's tool cannot run is removed.
-pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>) {
+pub(super) fn mark_risks(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>) {
     let may_end_audit =
         |edit: ConfigEdit<'_>| edit.key == AUDIT_RECORDS && !edit.value.is_some_and(is_true);
     if step.config_edit().is_some_and(may_end_audit) {
@@ -65,7 +65,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
         configs::BROKER => &*change.key,
         _ => return,
     };
-    // The tool sends the request to that broker, and waits for it.
+    // `kafka-configs.sh` sends the request to the broker itself, so that broker must be running.
     if let (configs::BROKER, Ok(id)) = (resource.kind, resource.name.parse())
         && !now.broker(NodeId(id)).is_some_and(Broker::is_active)
     {
@@ -94,7 +94,7 @@ pub(super) fn mark(now: &Image, defaults: &ReportedDefaults, step: &mut Step<'_>
         "lose acknowledged messages in an unclean election"
     } else if effect.may_erase() {
         if effect.depends_on_unreported_default() {
-            step.notes.push(UNREPORTED.to_owned());
+            step.notes.push(UNKNOWN_DEFAULT_NOTE.to_owned());
         }
         "delete messages"
     } else {

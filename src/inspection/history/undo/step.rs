@@ -1,4 +1,4 @@
-//! One part of the script.
+//! One step of the undo script: the commands and notes for one change.
 
 use kraftd_diagnosis::remedies::inheritance::ConfigEdit;
 use kraftd_diagnosis::remedies::{Action, Bootstrap, MayLose, Remedy};
@@ -37,7 +37,7 @@ impl Step<'_> {
     pub(super) fn require_consent(&mut self, harm: &str) {
         const HOW: &str = " To accept that, uncomment the command below.";
 
-        // The instruction stands once, after the last reason.
+        // If a step has several risks, only the last note says how to accept them.
         if std::mem::replace(&mut self.needs_consent, true)
             && let Some(earlier) = self.notes.iter_mut().find(|note| note.ends_with(HOW))
         {

@@ -15,7 +15,7 @@ use crate::inspection::http::permission;
 use crate::inspection::http::query::Query;
 use crate::inspection::tree::names;
 
-const EVERYONE: &str = "User:*";
+const WILDCARD_PRINCIPAL: &str = "User:*";
 const TOPIC_OPERATIONS: [&str; 8] = [
     "Read",
     "Write",
@@ -27,11 +27,11 @@ const TOPIC_OPERATIONS: [&str; 8] = [
     "AlterConfigs",
 ];
 /// The choices that check all permissions of a client.
-const CLIENTS: [(&str, &str); 2] = [
+const CLIENT_CHOICES: [(&str, &str); 2] = [
     ("consumer", "consume (--consumer)"),
     ("producer", "produce (--producer)"),
 ];
-const FURTHER_FIELDS: [(&str, &str); 3] = [
+const OPTIONAL_FIELDS: [(&str, &str); 3] = [
     ("group", "only to consume"),
     ("transactional-id", "only to produce"),
     ("super-users", "User:admin;User:broker"),
@@ -41,7 +41,7 @@ const NO_ACL_CHOICES: [(&str, &str); 3] =
     [("", "not stated"), ("true", "true"), ("false", "false")];
 const NOTES_MAX: usize = 20;
 
-fn describe(acl: &Acl, values: &mut Values<'_>) {
+fn add_search_values(acl: &Acl, values: &mut Values<'_>) {
     values.name(&acl.resource_name);
     values.name(&acl.principal);
     if let Some((_, user)) = acl.principal.split_once(':') {
@@ -88,12 +88,12 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
     let mut found = Vec::new();
     for acl in acls.in_order() {
         let is_of_found_topic = matches_any(acl, &topics);
-        // Such an entry decides about the searched name as much as one that has it.
-        let covers_term = (is_principal && acl.principal == EVERYONE)
+        // A wildcard or prefixed ACL applies to the searched name just like a literal one.
+        let covers_term = (is_principal && acl.principal == WILDCARD_PRINCIPAL)
             || (acl.is_prefixed() && term.starts_with(&acl.resource_name))
             || (is_of_found_topic && acl.resource_name == WILDCARD);
         let implied_rank = (covers_term || is_of_found_topic).then_some(Rank::OtherValue);
-        let Some(rank) = term.rank(|values| describe(acl, values)).or(implied_rank) else {
+        let Some(rank) = term.rank(|values| add_search_values(acl, values)).or(implied_rank) else {
             continue;
         };
 
@@ -131,8 +131,8 @@ fn table<'a>(
     })
 }
 
-/// The entries that match a topic, and the question of `kraftd access`.
-pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Html {
+/// Renders the ACLs that match a topic, and the form that checks access like `kraftd access`.
+pub(super) fn topic_acls(page: &Page<'_>, name: &str) -> Html {
     let all = page.to("acls").with("q", name);
     let note = html! { "that match this topic · " a href=(all.link()) { "Search ACLs" } };
 
@@ -145,10 +145,10 @@ pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Html {
         div #acls { (table(page, Size::Fixed, note, acls)) }
         @if !page.is_past() {
             section data-key="Access" {
-                (form(page, name))
+                (access_form(page, name))
                 div role="status" data-verdict {
                     @if let Some(operation) = page.query.get("operation") {
-                        (answer(page, name, operation))
+                        (access_result(page, name, operation))
                     }
                 }
             }
@@ -156,8 +156,9 @@ pub(super) fn of_topic(page: &Page<'_>, name: &str) -> Html {
     }
 }
 
-/// The further fields have the names of the command's flags, because the answers mention those.
-fn form(page: &Page<'_>, topic: &str) -> Html {
+/// Renders the access form. Its optional fields are named after the flags of `kraftd access`,
+/// because the result mentions those flags.
+fn access_form(page: &Page<'_>, topic: &str) -> Html {
     let value = |name| page.query.get(name);
     let options = |name, choices: &[(&str, &str)]| {
         html! {
@@ -167,8 +168,8 @@ fn form(page: &Page<'_>, topic: &str) -> Html {
         }
     };
     let operations = TOPIC_OPERATIONS.map(|name| (name, name));
-    let operations = [&operations[..], &CLIENTS].concat();
-    let has_further = FURTHER_FIELDS.iter().any(|(name, _)| value(name).is_some())
+    let operations = [&operations[..], &CLIENT_CHOICES].concat();
+    let has_further = OPTIONAL_FIELDS.iter().any(|(name, _)| value(name).is_some())
         || value(NO_ACL_FIELD).is_some();
 
     html! {
@@ -184,7 +185,7 @@ fn form(page: &Page<'_>, topic: &str) -> Html {
             button { "Check" }
             details open[has_further] {
                 summary { "Group, transactional id and assumptions" }
-                @for (name, hint) in FURTHER_FIELDS {
+                @for (name, hint) in OPTIONAL_FIELDS {
                     label {
                         code { "--" (name) }
                         input name=(name) value=[value(name)] placeholder=(hint);
@@ -200,7 +201,7 @@ fn form(page: &Page<'_>, topic: &str) -> Html {
 }
 
 /// The parameters of `/api/v1/access` for the question in the form.
-fn question(page: &Page<'_>, topic: &str, operation: &str) -> Query {
+fn access_query(page: &Page<'_>, topic: &str, operation: &str) -> Query {
     let (question, resource) = match operation {
         "consumer" => (Query::default().with("consumer", true), "group"),
         "producer" => (Query::default().with("producer", true), "transactional-id"),
@@ -213,9 +214,10 @@ fn question(page: &Page<'_>, topic: &str, operation: &str) -> Query {
         .with_values_of(&page.query, &names)
 }
 
-/// The answer repeats its question, because the user may have changed the form since.
-fn answer(page: &Page<'_>, topic: &str, operation: &str) -> Html {
-    let question = question(page, topic, operation);
+/// Renders the result of the access check with its question, because the user may have edited the
+/// form since.
+fn access_result(page: &Page<'_>, topic: &str, operation: &str) -> Html {
+    let question = access_query(page, topic, operation);
     let answer = permission::answer(page.facts, &page.reader.settings, &question);
     let verb = match operation {
         "consumer" => "consume from",
@@ -242,14 +244,14 @@ fn answer(page: &Page<'_>, topic: &str, operation: &str) -> Html {
                 "?"
             }
             @match answer {
-                Ok(answer) => (answered(&answer)),
+                Ok(answer) => (render_answer(&answer)),
                 Err(error) => p.error { (error.message) },
             }
         }
     }
 }
 
-fn answered(answer: &Answer) -> Html {
+fn render_answer(answer: &Answer) -> Html {
     let severity = match answer.allowed {
         Some(true) => Severity::Healthy,
         Some(false) => Severity::Critical,

@@ -22,18 +22,18 @@ use crate::inspection::http::response::Error;
 use crate::inspection::source::client_changes::inherited_changes;
 use crate::inspection::source::past::Start;
 
-const FEED_ENTRIES: usize = 14;
+const FEED_ENTRIES_MAX: usize = 14;
 /// If one batch has more lines than this, the overview shows them as one entry.
 const BATCH_LINES_MAX: usize = 5;
 
-fn change(page: &Page<'_>, line: &Line) -> Html {
+fn render_line(page: &Page<'_>, line: &Line) -> Html {
     let words = sentence(page, &line.sentence);
     html! { @if let Some(severity) = line.harm { (state(severity, words)) } @else { (words) } }
 }
 
 /// The lines of the history up to the shown offset, the newest first.
-fn lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
-    let mut lines = own_lines(page, filter);
+fn history_lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
+    let mut lines = filtered_lines(page, filter);
     lines.extend(inherited_lines(page, filter).into_iter().map(Arc::new));
     lines.sort_by_key(|line| line.offset);
     lines.reverse();
@@ -59,9 +59,9 @@ fn inherited_lines(page: &Page<'_>, filter: &Filter) -> Vec<Line> {
 }
 
 /// The lines that `kraftd history` prints for `filter`, up to the shown offset.
-fn own_lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
+fn filtered_lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
     let end = page.metadata.provenance.offset;
-    // The last line of a live page may have grown since its image.
+    // On a live page, the newest line may already include changes after the page's image.
     let is_shown =
         |line: &Line| line.offset <= end || (!page.is_past() && line.first_offset <= end);
 
@@ -94,7 +94,7 @@ fn own_lines(page: &Page<'_>, filter: &Filter) -> Vec<Arc<Line>> {
 }
 
 /// Where the history starts, and what it lacks.
-pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Html {
+pub(super) fn coverage_note(page: &Page<'_>, filter: &Filter) -> Html {
     let recent = page.reader.live.recent();
     let needs_events = filter.topic.is_some() || filter.broker.is_some() || page.is_past();
     let is_partial = |start: Start| !recent.after(start.offset.prev()).1;
@@ -117,7 +117,7 @@ pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Html {
             sentence(Some(start)),
             "Older changes of partitions are missing",
         ),
-        (_, Some(start)) if is_displaced(page, start) => {
+        (_, Some(start)) if has_evicted_events(page, start) => {
             let offset = number(start.offset);
             let words = format!("This list is complete from offset {offset} on.");
             (Some(words), "A topic's page has all its older changes")
@@ -135,7 +135,7 @@ pub(super) fn start(page: &Page<'_>, filter: &Filter) -> Html {
 
 /// Whether the log has changes before `start` whose events the node has dropped to make room for
 /// newer ones.
-fn is_displaced(page: &Page<'_>, start: Start) -> bool {
+fn has_evicted_events(page: &Page<'_>, start: Start) -> bool {
     !page.reader.live.recent().has_whole_log() && start.offset > page.facts.status.log_start
 }
 
@@ -168,10 +168,11 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Html {
     let all = page.to("changes").with("topic", topic.unwrap_or_default());
     let all = broker.map_or_else(|| all.clone(), |id| all.with("broker", id));
 
-    let lines = lines(page, filter);
-    // The many lines of a recovery would push its cause out of the overview.
+    let lines = history_lines(page, filter);
+    // The overview collapses runs of minor partition changes, because those of a broker's recovery
+    // would push its cause off the list.
     let is_minor = |line: &Line| !line.has_cause() && line.harm.is_none() && line.by.is_none();
-    // So would the lines of one large request.
+    // It also collapses the lines of one large request, for the same reason.
     let batch = |line: &Line| (line.time, line.kind);
     let batches = lines.chunk_by(|a, b| batch(a) == batch(b));
     let large_batches = batches.filter(|lines| lines.len() > BATCH_LINES_MAX);
@@ -180,7 +181,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Html {
 
     let is_overview = page.view().is_empty();
     let runs = lines.chunk_by(|a, b| is_overview && (is_minor(a) && is_minor(b) || is_flood(a, b)));
-    let runs = Vec::from_iter(runs.take(FEED_ENTRIES));
+    let runs = Vec::from_iter(runs.take(FEED_ENTRIES_MAX));
     let older = lines.len() - runs.iter().map(|run| run.len()).sum::<usize>();
 
     html! {
@@ -199,7 +200,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Html {
                             @let undo = undo_link(page, line, filter);
                             @if !is_empty(&undo) { " · " (undo) }
                         }
-                        (change(page, line))
+                        (render_line(page, line))
                         @if let Some(by) = &line.by { small { "by " (text(requester(by))) } }
                         @if !rest.is_empty() {
                             small { a href=(all.link()) {
@@ -216,7 +217,7 @@ pub(super) fn feed(page: &Page<'_>, filter: &Filter) -> Html {
                     a href=(all.link()) { (count(older, "older change")) }
                     " not shown. "
                 }
-                (start(page, filter))
+                (coverage_note(page, filter))
             }
         }
     }
@@ -231,8 +232,8 @@ pub(super) fn list(page: &Page<'_>) -> Result<Html, Error> {
     Ok(table(page, Size::Full, &filter))
 }
 
-/// What the table is about, and the choice of a kind.
-fn selection(page: &Page<'_>, filter: &Filter) -> Html {
+/// Renders the topic or broker that the table is filtered by, and links that filter it by kind.
+fn filter_controls(page: &Page<'_>, filter: &Filter) -> Html {
     let events = page.earlier_events().chain(page.undoable_events());
     let events = events.filter(|event| !is_noise(&event.change));
     let mut kinds: BTreeSet<_> = events.map(|event| event.change.kind()).collect();
@@ -247,7 +248,7 @@ fn selection(page: &Page<'_>, filter: &Filter) -> Html {
 }
 
 /// Adds a sentence as the page shows it, which is without the escapes of a command's output.
-fn describe_sentence(sentence: &Sentence, values: &mut Values<'_>) {
+fn add_sentence_values(sentence: &Sentence, values: &mut Values<'_>) {
     let rest = &sentence.rest;
     match &sentence.subject {
         Subject::None => values.add(rest),
@@ -257,7 +258,7 @@ fn describe_sentence(sentence: &Sentence, values: &mut Values<'_>) {
 }
 
 pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
-    let lines = lines(page, filter);
+    let lines = history_lines(page, filter);
     let columns = [
         "Time|dim",
         "Offset|n wide",
@@ -267,8 +268,10 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
     let mut table = Table::new("Changes", size, columns).keyed_by(2);
     if size == Size::Full {
         let lacks_requester = lines.iter().any(|line| line.lacks_requester);
-        let foot = html! { (start(page, filter)) @if lacks_requester { " " (NO_REQUESTER) } };
-        table = table.note(selection(page, filter)).foot(foot);
+        let foot = html! {
+            (coverage_note(page, filter)) @if lacks_requester { " " (NO_REQUESTER) }
+        };
+        table = table.note(filter_controls(page, filter)).foot(foot);
     }
 
     let time = |line: &Line| clock(line.time, page.now);
@@ -276,7 +279,7 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
     // The order stays that of the log, however well a line matches.
     let found = lines.iter().filter(|line| {
         page.term.finds(|values| {
-            describe_sentence(&line.sentence, values);
+            add_sentence_values(&line.sentence, values);
             values.add_all(&line.searched_values);
             values.add_all(who(line));
             if let Some(id) = line.topic_id {
@@ -294,20 +297,20 @@ pub(super) fn table(page: &Page<'_>, size: Size, filter: &Filter) -> Html {
         [
             text(time(line)),
             offset_link(page, line),
-            html! { (change(page, line)) " " (undo_link(page, line, filter)) },
+            html! { (render_line(page, line)) " " (undo_link(page, line, filter)) },
             optional(who(line).map(text)),
         ]
     })
 }
 
-pub(super) fn until_now(page: &Page<'_>) -> Html {
+pub(super) fn diff_to_now(page: &Page<'_>) -> Html {
     let before = page.metadata;
     let now = page.reader.now();
 
     let mut visible = VisibleItems::new(page, Size::Full);
     let compared = before.changes_to(&now).each(&mut |change| {
         let describe = |values: &mut Values<'_>| {
-            describe_sentence(&Sentence::of(&change), values);
+            add_sentence_values(&Sentence::of(&change), values);
             values.add_all(change.searched_values());
             values.add_all([change.verb(), change.kind(), &change.path()]);
             if let Some(id) = change.topic_id() {

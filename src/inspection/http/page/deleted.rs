@@ -42,7 +42,7 @@ pub(super) fn list(page: &Page<'_>) -> Html {
 
     let columns = ["Name|name", "Deleted", "By|name"];
     Table::new("Deleted topics", Size::Fixed, columns)
-        .foot(changes::start(page, &Filter::ALL))
+        .foot(changes::coverage_note(page, &Filter::ALL))
         .render(page, found, |(name, event)| {
             [
                 page.topic_link(name),
@@ -53,13 +53,13 @@ pub(super) fn list(page: &Page<'_>) -> Html {
 }
 
 /// The page of a topic that does not exist.
-pub(super) fn one(page: &Page<'_>, name: &str) -> Html {
+pub(super) fn topic_page(page: &Page<'_>, name: &str) -> Html {
     let Some((event, definition)) = deletion(name, page.undoable_events()) else {
         return html! {
             section {
                 p.empty {
                     "There is no such topic, and no known deletion. "
-                    (changes::start(page, &Filter::ALL))
+                    (changes::coverage_note(page, &Filter::ALL))
                 }
             }
         };

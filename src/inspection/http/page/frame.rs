@@ -12,12 +12,12 @@ use crate::inspection::http::can_stop;
 
 /// How long a page counts as current. The server sends an event every 2 s, so an older page means
 /// that something is wrong.
-const LIVE_MS: u64 = 6_000;
+const STALE_AFTER_MS: u64 = 6_000;
 const VIEWS: [&str; 10] = [
     "Changes", "Quorum", "Brokers", "Topics", "Configs", "Features", "Quotas", "ACLs", "Users",
     "Tokens",
 ];
-const KEYS: [(&str, &str); 7] = [
+const SHORTCUTS: [(&str, &str); 7] = [
     ("/", "Search"),
     ("j", "Next row"),
     ("k", "Previous row"),
@@ -43,7 +43,7 @@ fn logo() -> Html {
 
 /// The page for a failure, which shows nothing of the node but `reason`. `seconds` is the time
 /// until it reloads.
-pub(super) fn failure(title: &str, reason: &str, seconds: Option<&str>) -> Html {
+pub(super) fn error_page(title: &str, reason: &str, seconds: Option<&str>) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -79,14 +79,14 @@ pub(super) fn document(page: &Page<'_>, content: &Html) -> Html {
                 (head(&format!("{state} · cluster {cluster}")))
                 script type="module" src="page/script.js" {}
             }
-            body data-address=(page.query.link()) data-live-ms=[live_ms(page)]
+            body data-address=(page.query.link()) data-live-ms=[stale_after_ms(page)]
                 data-pending[page.is_reading_topic()] {
                 (header(page))
                 main #content tabindex="-1" {
-                    (lost(page))
+                    (stale_banner(page))
                     @match &page.verdict {
                         Some(verdict) => (verdict::banner(page, verdict)),
-                        None => (earlier(page)),
+                        None => (earlier_state_banner(page)),
                     }
                     (timeline::render(page))
                     div #view tabindex="-1" { (content) }
@@ -98,16 +98,16 @@ pub(super) fn document(page: &Page<'_>, content: &Html) -> Html {
 }
 
 /// How long the page counts as current. `None` for an earlier state, which does not change.
-fn live_ms(page: &Page<'_>) -> Option<u64> {
+fn stale_after_ms(page: &Page<'_>) -> Option<u64> {
     match page.query.get("check") {
         _ if page.is_past() => None,
-        Some(_) => Some(LIVE_MS + can_stop::PROOF_MS_MAX),
-        None => Some(LIVE_MS),
+        Some(_) => Some(STALE_AFTER_MS + can_stop::PROOF_MS_MAX),
+        None => Some(STALE_AFTER_MS),
     }
 }
 
 /// The headline that the script shows in place of the verdict, once that is no longer current.
-fn lost(page: &Page<'_>) -> Html {
+fn stale_banner(page: &Page<'_>) -> Html {
     let now = page.now;
     let entries = page.verdict.as_ref().map(Verdict::entries);
     let problem = entries.iter().flatten().next().map(Entry::lead_finding);
@@ -198,7 +198,7 @@ fn header(page: &Page<'_>) -> Html {
     }
 }
 
-fn earlier(page: &Page<'_>) -> Html {
+fn earlier_state_banner(page: &Page<'_>) -> Html {
     let at = page.metadata.provenance;
     let gap = page
         .moment
@@ -246,7 +246,7 @@ fn footer(page: &Page<'_>) -> Html {
             button popovertarget="keys" { "Shortcuts " kbd { "?" } }
             div #keys popover role="dialog" aria-label="Keyboard shortcuts" {
                 h2 { "Keyboard shortcuts" }
-                dl { @for (key, action) in KEYS { dt { kbd { (key) } } dd { (action) } } }
+                dl { @for (key, action) in SHORTCUTS { dt { kbd { (key) } } dd { (action) } } }
             }
         }
     }

@@ -40,7 +40,7 @@ impl Gaps {
     }
 
     /// The gaps that lie in `period`, at least in part.
-    pub(super) fn touching(&self, period: Period) -> impl Iterator<Item = Period> {
+    pub(super) fn overlapping(&self, period: Period) -> impl Iterator<Item = Period> {
         let all = self.periods.iter().copied();
         all.filter(move |gap| gap.overlap(period).is_some())
     }
@@ -59,7 +59,8 @@ impl Gaps {
     /// lasts until the next one, and links name each of its moments by the offset of that record.
     pub(super) fn of_state(&self, written: Timestamp, moment: Timestamp) -> Option<Period> {
         if self.history_start.is_none_or(|start| written < start) {
-            // Without the history, nothing shows that a pause was a normal one.
+            // The log was not searched for gaps this far back, so any long time without a record
+            // counts as one.
             let pause = Period {
                 from: written,
                 until: moment,

@@ -55,7 +55,7 @@ fn columns(
         ..period
     };
     unobserved[period.column_range(before_history, COLUMNS)].fill(Some(Unobserved::BeforeHistory));
-    for gap in page.gaps.touching(period) {
+    for gap in page.gaps.overlapping(period) {
         unobserved[period.column_range(gap, COLUMNS)].fill(Some(Unobserved::Gap(gap)));
     }
 
@@ -65,7 +65,7 @@ fn columns(
 }
 
 /// Each run of columns that belong together, with the index of its first column.
-fn runs(
+fn column_runs(
     columns: &[Column],
     belong_together: fn(&Column, &Column) -> bool,
 ) -> impl Iterator<Item = (usize, &[Column])> {
@@ -75,7 +75,7 @@ fn runs(
 }
 
 /// Renders a step chart as a filled SVG area, with one value for each column.
-fn area(values: &[usize]) -> Html {
+fn area_chart(values: &[usize]) -> Html {
     let peak = values.iter().copied().max().unwrap_or(0);
     let mut x = 0;
     let mut path = Vec::new();
@@ -102,7 +102,7 @@ fn area(values: &[usize]) -> Html {
     }
 }
 
-fn lane(page: &Page<'_>, columns: &[Column], condition: Condition) -> Html {
+fn condition_lane(page: &Page<'_>, columns: &[Column], condition: Condition) -> Html {
     let at = condition as usize;
     let peaks = columns.iter().map(|column| column.peaks);
     let is_complete = columns.iter().all(|column| column.unobserved.is_none());
@@ -119,14 +119,14 @@ fn lane(page: &Page<'_>, columns: &[Column], condition: Condition) -> Html {
                     }
                 }
             }
-            (area(&Vec::from_iter(columns.iter().map(|column| column.peaks.0[at].0))))
+            (area_chart(&Vec::from_iter(columns.iter().map(|column| column.peaks.0[at].0))))
         }
     }
 }
 
 /// The bands of the brokers that were down. If they do not fit, the brokers with the shortest
 /// outages share the last band.
-fn bands(page: &Page<'_>, series: &Series, period: Period) -> Html {
+fn outage_bands(page: &Page<'_>, series: &Series, period: Period) -> Html {
     let duration_ms = |part: &Period| part.duration_ms().unsigned_abs();
     let total = |parts: &[Period]| parts.iter().map(duration_ms).sum::<u64>();
     let band = |parts: &[Period]| {
@@ -134,7 +134,7 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Html {
         for part in parts {
             values[period.column_range(*part, COLUMNS)].fill(1);
         }
-        area(&values)
+        area_chart(&values)
     };
 
     let may_have_begun_earlier = |part: &Period| page.gaps.before_fencing(part.from).is_some();
@@ -178,7 +178,7 @@ fn bands(page: &Page<'_>, series: &Series, period: Period) -> Html {
     }
 }
 
-fn words(peaks: Peaks) -> String {
+fn peaks_text(peaks: Peaks) -> String {
     let levels = peaks.levels();
     let mut clauses = Vec::new();
     for (level, condition) in levels[..BROKERS_DOWN_INDEX].iter().zip(Condition::ALL) {
@@ -193,20 +193,20 @@ fn words(peaks: Peaks) -> String {
 /// The lines of a column's tooltip, separated by commas.
 fn tooltip(page: &Page<'_>, column: Column) -> String {
     let why_unknown = match column.unobserved {
-        None => return words(column.peaks),
+        None => return peaks_text(column.peaks),
         Some(Unobserved::BeforeHistory) => "before this node's history".to_owned(),
         Some(Unobserved::Gap(gap)) => describe_gap(gap, page.now),
     };
 
     match column.peaks.worst_offset() {
-        Some(_) => format!("unknown, {why_unknown}, last seen: {}", words(column.peaks)),
+        Some(_) => format!("unknown, {why_unknown}, last seen: {}", peaks_text(column.peaks)),
         None => format!("unknown, {why_unknown}"),
     }
 }
 
 /// Renders a link over each run of equal columns, which opens the worst state of that time.
 /// Keyboard users have the slider instead.
-fn links(page: &Page<'_>, columns: &[Column]) -> Html {
+fn column_links(page: &Page<'_>, columns: &[Column]) -> Html {
     let view = page.to(page.view()).with_values_of(&page.query, &["state"]);
     let target = |column: Column| match (column.peaks.worst_offset(), column.unobserved) {
         (Some(offset), _) => Some(view.with("at", offset).link()),
@@ -216,7 +216,7 @@ fn links(page: &Page<'_>, columns: &[Column]) -> Html {
 
     html! {
         svg viewBox={ "0 0 " (COLUMNS) " 1" } preserveAspectRatio="none" {
-            @for (x, run) in runs(columns, Column::looks_like) {
+            @for (x, run) in column_runs(columns, Column::looks_like) {
                 @let text = tooltip(page, run[0]);
                 @if !text.is_empty() {
                     a href=[target(run[0])] tabindex="-1" {
@@ -232,7 +232,7 @@ fn links(page: &Page<'_>, columns: &[Column]) -> Html {
 /// `viewBox` would stretch the pattern.
 fn hatching(columns: &[Column]) -> Html {
     let percent = |count: usize| format!("{:.2}%", count as f64 * 100.0 / COLUMNS as f64);
-    let runs = runs(columns, |a, b| {
+    let runs = column_runs(columns, |a, b| {
         a.unobserved.is_some() == b.unobserved.is_some()
     });
 
@@ -268,12 +268,12 @@ pub(super) fn render(
     Some(html! {
         div.lanes {
             @for condition in &Condition::ALL[..BROKERS_DOWN_INDEX] {
-                (lane(page, &columns, *condition))
+                (condition_lane(page, &columns, *condition))
             }
-            (bands(page, series, period))
+            (outage_bands(page, series, period))
             div #plot aria-hidden="true" {
                 svg { @if has_unobserved { (hatching(&columns)) } (lines) }
-                (links(page, &columns))
+                (column_links(page, &columns))
                 div #pointer hidden data-keep { span {} }
             }
         }

@@ -146,7 +146,7 @@ pub(super) fn upgrade_findings(page: &Page<'_>) -> Html {
     let found = Vec::from_iter(all.filter(|finding| finding.check.is_about_upgrade()));
     html! {
         ul.findings.box aria-label="Upgrade" {
-            @for finding in &found { (verdict::item(page, finding)) }
+            @for finding in &found { (verdict::finding_item(page, finding)) }
             @if found.is_empty() {
                 li { "No upgrade: no registered node supports a newer " (METADATA_VERSION) "." }
             }

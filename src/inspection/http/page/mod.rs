@@ -40,7 +40,7 @@ use crate::inspection::history::filter::Filter;
 use crate::inspection::source::past::{At, Start, Target};
 use crate::inspection::source::point::{dated, parse_at};
 
-const HTML: &str = "text/html; charset=utf-8";
+const HTML_CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
 pub(super) const PARAMETERS: [&str; 23] = [
     "view",
@@ -65,7 +65,7 @@ pub(super) const PARAMETERS: [&str; 23] = [
     "since",
     "until",
     "shown",
-    undo::OPENED,
+    undo::OPENED_PARAM,
 ];
 
 /// The page of a request that cannot be served. It reloads if waiting can help.
@@ -77,8 +77,8 @@ pub(super) fn failure(error: &Error) -> Response {
         StatusCode::TOO_MANY_REQUESTS => ("Too many attempts", Some("60")),
         _ => ("Invalid request", None),
     };
-    let text = frame::failure(title, &error.message, seconds).into_string();
-    let mut response = error.with_body(response::whole(HTML, text));
+    let text = frame::error_page(title, &error.message, seconds).into_string();
+    let mut response = error.with_body(response::whole(HTML_CONTENT_TYPE, text));
     let refresh = seconds.map(|seconds| (REFRESH, HeaderValue::from_static(seconds)));
     response.headers_mut().extend(refresh);
     response
@@ -132,7 +132,7 @@ pub(super) fn respond(
     let metadata = earlier.map_or_else(|| reader.now(), |(_, metadata)| metadata);
 
     // Links must not repeat the parameters that belong to this one request.
-    let query = typed.with("shown", "").with(undo::OPENED, "");
+    let query = typed.with("shown", "").with(undo::OPENED_PARAM, "");
     // An age in the address would mean another state with each request.
     let query = if is_now {
         query.with("at", "")
@@ -159,7 +159,7 @@ pub(super) fn respond(
         events: recent.newest(),
         topic_history: topic_of(&query).and_then(|name| reader.topic_histories.get(name, recent)),
         stop_answer,
-        opened: undo::opened(typed),
+        opened: undo::opened_offset(typed),
         query,
     };
 
@@ -169,7 +169,7 @@ pub(super) fn respond(
     let content =
         content.unwrap_or_else(|error| html! { p.empty.error role="alert" { (error.message) } });
     let text = frame::document(&page, &content).into_string();
-    response::with_status(response::whole(HTML, text), status)
+    response::with_status(response::whole(HTML_CONTENT_TYPE, text), status)
 }
 
 /// The point that the parameter `name` selects, with its metadata; `None` for the present.
@@ -225,12 +225,14 @@ fn view(page: &Page<'_>) -> Result<Html, Error> {
             (nodes::controllers(page, Size::Fixed))
         },
         "brokers" => nodes::brokers(page, Size::Full),
-        "broker" => nodes::one(page)?,
+        "broker" => nodes::broker_page(page)?,
         "topics" => html! {
-            (topics::conditions(page)) (topics::list(page, Size::Full)) (deleted::list(page))
+            (topics::condition_counts(page)) (topics::list(page, Size::Full)) (deleted::list(page))
         },
-        "partitions" => html! { (topics::conditions(page)) (partitions::in_condition(page)?) },
-        "topic" => html! { (undo::of_recreated_topic(page)) (topics::one(page)?) },
+        "partitions" => html! {
+            (topics::condition_counts(page)) (partitions::condition_table(page)?)
+        },
+        "topic" => html! { (undo::of_recreated_topic(page)) (topics::topic_page(page)?) },
         "configs" => lists::configs(page, Size::Full),
         "features" => html! {
             (lists::upgrade_findings(page))
@@ -242,7 +244,7 @@ fn view(page: &Page<'_>) -> Result<Html, Error> {
         "tokens" => lists::tokens(page, Size::Full),
         "changes" => changes::list(page)?,
         "undo" => undo::view(page)?,
-        "diff" => changes::until_now(page),
+        "diff" => changes::diff_to_now(page),
         other => return Err(Error::not_found(format!("There is no view '{other}'."))),
     })
 }
@@ -252,7 +254,7 @@ fn overview(page: &Page<'_>) -> Html {
         div.columns {
             div {
                 (nodes::quorum(page, Size::Preview))
-                (topics::conditions(page))
+                (topics::condition_counts(page))
                 (nodes::brokers(page, Size::Preview))
                 (topics::list(page, Size::Preview))
             }

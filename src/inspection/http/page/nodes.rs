@@ -40,11 +40,11 @@ const BROKER_COLUMNS: [&str; 12] = [
 const ACTIVE: &str = "active";
 const SHUTTING_DOWN: &str = "shutting down";
 
-const NO_VOTERS: &str = "A log directory does not show whether the voters are running. To query \
-                         them, use `kraftd quorum --bootstrap-controller HOST:PORT`.";
+const NO_VOTER_STATE_NOTE: &str = "A log directory does not show whether the voters are running. \
+    To query them, use `kraftd quorum --bootstrap-controller HOST:PORT`.";
 
 /// The newest `metadata.version` that a node supports. Nodes do not report their release.
-fn supported(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
+fn max_metadata_version(features: &BTreeMap<String, FeatureRange>) -> Option<String> {
     let (_, level) = *features.get(METADATA_VERSION)?;
     Some(match MetadataVersion::from_level(level) {
         Some(version) => version.name().to_owned(),
@@ -60,7 +60,7 @@ fn listeners(endpoints: &[Endpoint]) -> Html {
     }
 }
 
-fn describe_listeners(endpoints: &[Endpoint], values: &mut Values<'_>) {
+fn add_listener_values(endpoints: &[Endpoint], values: &mut Values<'_>) {
     for endpoint in endpoints {
         values.name(&endpoint.host);
         values.name(endpoint.address());
@@ -100,7 +100,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Html {
         " · kraft.version " (status.kraft_version)
     };
     if status.followed_files.is_some() {
-        return quorum_without_table(size, &note, NO_VOTERS);
+        return quorum_without_table(size, &note, NO_VOTER_STATE_NOTE);
     }
 
     // Only the full table lists the brokers among the observers.
@@ -128,8 +128,8 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Html {
     table.render_found(
         page,
         replicas,
-        |(node, kind), values| describe_replica(page, node, kind, values),
-        |(node, kind)| replica(page, node, kind),
+        |(node, kind), values| add_replica_values(page, node, kind, values),
+        |(node, kind)| replica_cells(page, node, kind),
     )
 }
 
@@ -137,7 +137,7 @@ pub(super) fn quorum(page: &Page<'_>, size: Size) -> Html {
 fn role<'a>(page: &Page<'a>, replica: &Replica, kind: &'a str) -> (Option<Severity>, &'a str) {
     let status = &page.facts.status;
     let id = replica.id;
-    let fine = page.fine();
+    let fine = page.healthy_severity();
     let (of_fault, of_self) = match status.leader {
         Some(_) => (Degraded, fine),
         None => (Critical, Degraded),
@@ -168,14 +168,14 @@ fn lag(page: &Page<'_>, replica: &Replica) -> Option<String> {
 }
 
 /// The newest `metadata.version` that a controller or a broker supports.
-fn supported_by(page: &Page<'_>, id: NodeId) -> Option<String> {
+fn max_version_of(page: &Page<'_>, id: NodeId) -> Option<String> {
     match page.image.controllers().get(&id) {
-        Some(controller) => supported(&controller.features),
-        None => supported(&page.image.broker(id)?.features),
+        Some(controller) => max_metadata_version(&controller.features),
+        None => max_metadata_version(&page.image.broker(id)?.features),
     }
 }
 
-fn describe_replica(page: &Page<'_>, replica: &Replica, kind: &str, values: &mut Values<'_>) {
+fn add_replica_values(page: &Page<'_>, replica: &Replica, kind: &str, values: &mut Values<'_>) {
     let id = replica.id;
     let (_, role) = role(page, replica, kind);
     values.name(id);
@@ -186,14 +186,14 @@ fn describe_replica(page: &Page<'_>, replica: &Replica, kind: &str, values: &mut
     values.add_all(&replica.address);
     values.add_all(page.facts.implementation(id));
     values.add_all(lag(page, replica));
-    values.add_all(supported_by(page, id));
+    values.add_all(max_version_of(page, id));
     values.id(replica.directory_id);
     if let Some(end) = replica.log_end {
         values.number(end);
     }
 }
 
-fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Html; 9] {
+fn replica_cells(page: &Page<'_>, replica: &Replica, kind: &str) -> [Html; 9] {
     let status = &page.facts.status;
     let id = replica.id;
     let is_leader = status.leader == Some(id);
@@ -220,7 +220,7 @@ fn replica(page: &Page<'_>, replica: &Replica, kind: &str) -> [Html; 9] {
         optional(lag(page, replica)),
         optional(fetched.map(|time| ago(time, health::report_time(status)))),
         optional(directory_id.map(base64url)),
-        optional(supported_by(page, id)),
+        optional(max_version_of(page, id)),
     ]
 }
 
@@ -237,16 +237,16 @@ pub(super) fn controllers(page: &Page<'_>, size: Size) -> Html {
     let describe = |controller: &&Controller, values: &mut Values<'_>| {
         values.name(controller.id);
         values.name(format_args!("controller {}", controller.id));
-        describe_listeners(&controller.endpoints, values);
+        add_listener_values(&controller.endpoints, values);
         values.id(controller.incarnation);
-        values.add_all(supported(&controller.features));
+        values.add_all(max_metadata_version(&controller.features));
     };
     table.render_found(page, controllers, describe, |controller| {
         [
             html! { b { (controller.id.0) } },
             listeners(&controller.endpoints),
             text(base64url(controller.incarnation)),
-            optional(supported(&controller.features)),
+            optional(max_metadata_version(&controller.features)),
         ]
     })
 }
@@ -271,8 +271,8 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
         BrokerPhase::Fenced => (Degraded, "fenced"),
         BrokerPhase::ShuttingDown => (Degraded, SHUTTING_DOWN),
         BrokerPhase::Active if has_problem(Check::BrokerSilent) => (Degraded, "silent"),
-        BrokerPhase::Active if is_demoted(page, id) => (page.fine(), page.healthy_label("demoted")),
-        BrokerPhase::Active => (page.fine(), page.healthy_label(ACTIVE)),
+        BrokerPhase::Active if is_demoted(page, id) => (page.healthy_severity(), page.healthy_label("demoted")),
+        BrokerPhase::Active => (page.healthy_severity(), page.healthy_label(ACTIVE)),
     };
 
     // The worst severity is the smallest.
@@ -300,13 +300,13 @@ pub(super) fn brokers(page: &Page<'_>, size: Size) -> Html {
     table.render_found(
         page,
         sorted,
-        |(_, id), values| describe_broker(page, *id, values),
-        |(_, id)| broker(page, id),
+        |(_, id), values| add_broker_values(page, *id, values),
+        |(_, id)| broker_cells(page, id),
     )
 }
 
 /// The broker that the parameter `name` names. The history remains after it was unregistered.
-pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
+pub(super) fn broker_page(page: &Page<'_>) -> Result<Html, Error> {
     let id = page.query.read("name", str::parse)?;
     let id: i32 = id.ok_or_else(|| Error::invalid("'name' is missing."))?;
 
@@ -319,7 +319,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
         broker: Some(id),
         ..Filter::default()
     };
-    let cells = BROKER_COLUMNS.into_iter().zip(broker(page, NodeId(id)));
+    let cells = BROKER_COLUMNS.into_iter().zip(broker_cells(page, NodeId(id)));
     // The title already has the first column, which is the id.
     let cells = cells.skip(1).filter(|(_, cell)| !is_blank(cell));
 
@@ -332,7 +332,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
                 } @else {
                     @let (forecast, (findings, partitions)) = in_parallel(
                         || verdict::can_stop(page, id),
-                        || (verdict::of(page, scope), partitions::of_broker(page, id)),
+                        || (verdict::findings_in(page, scope), partitions::broker_table(page, id)),
                     );
                     (findings)
                     (forecast)
@@ -367,13 +367,13 @@ fn uptime(page: &Page<'_>, id: NodeId) -> Option<String> {
     Some(format!("{bound}{uptime}"))
 }
 
-/// A value of a broker that can show a fault.
-struct Reading {
+/// A value in a broker's row, such as its disk usage, and whether it indicates a problem.
+struct BrokerMetric {
     words: String,
     is_fault: bool,
 }
 
-impl Reading {
+impl BrokerMetric {
     fn cell(self) -> Html {
         if self.is_fault {
             state(Degraded, self.words)
@@ -384,21 +384,21 @@ impl Reading {
 }
 
 /// The usage of the broker's fullest volume. Nothing for an earlier state.
-fn disk(page: &Page<'_>, id: NodeId) -> Option<Reading> {
+fn disk_usage(page: &Page<'_>, id: NodeId) -> Option<BrokerMetric> {
     if page.is_past() {
         return None;
     }
 
     let disks = page.cluster.brokers.get(&id)?.disks.value()?;
     let fullest = disks.iter().max_by_key(|disk| disk.percent())?;
-    Some(Reading {
+    Some(BrokerMetric {
         words: format!("{} %", fullest.percent()),
         is_fault: fullest.is_urgent(page.cluster.quorum.disk_warn_percent(page.image)),
     })
 }
 
 /// How many of the broker's log directories are online and offline.
-fn directories(page: &Page<'_>, broker: &Broker) -> Option<Reading> {
+fn log_dir_status(page: &Page<'_>, broker: &Broker) -> Option<BrokerMetric> {
     // A fenced broker reports nothing about its directories.
     let online = broker.directories.len();
     if broker.fenced || online == 0 {
@@ -408,13 +408,14 @@ fn directories(page: &Page<'_>, broker: &Broker) -> Option<Reading> {
     let load = page.metadata.counts.brokers.get(&broker.id);
     let offline = load.map_or(0, |load| load.offline_directory_count(broker));
     let words = match offline {
-        // The overview has space only for a failure, and stale metadata can prove only that.
+        // Without an offline directory, the cell stays empty in the overview, which lacks space,
+        // and for stale metadata, which may hide a failure.
         0 if page.view().is_empty() || page.is_stale() => return None,
         0 => format!("{online} online"),
         _ => format!("{offline} offline, {online} online"),
     };
     let is_fault = offline > 0;
-    Some(Reading { words, is_fault })
+    Some(BrokerMetric { words, is_fault })
 }
 
 /// The words that follow the `label` of a broker's state, and the time that ends them.
@@ -442,13 +443,13 @@ fn state_details(page: &Page<'_>, id: NodeId, label: &str) -> Option<(String, Op
     Some((format!(", {words} {preposition} "), Some(time)))
 }
 
-fn describe_broker(page: &Page<'_>, id: NodeId, values: &mut Values<'_>) {
+fn add_broker_values(page: &Page<'_>, id: NodeId, values: &mut Values<'_>) {
     values.name(id);
     values.name(format_args!("broker {id}"));
 
     let (_, label) = broker_state(page, id);
     values.add(label);
-    // What a broker was last is not what it is.
+    // The last known state of stale metadata has no time. A search for "active" must not find it.
     if let Some((words, Some(_))) = state_details(page, id, label) {
         values.add(format_args!("{label}{words}"));
     }
@@ -458,15 +459,15 @@ fn describe_broker(page: &Page<'_>, id: NodeId, values: &mut Values<'_>) {
         values.number(load.replica_count());
     }
     if let Some(broker) = page.image.broker(id) {
-        describe_listeners(&broker.endpoints, values);
+        add_listener_values(&broker.endpoints, values);
         values.add_all(&broker.rack);
-        values.add_all(supported(&broker.features));
-        let readings = [disk(page, id), directories(page, broker)];
+        values.add_all(max_metadata_version(&broker.features));
+        let readings = [disk_usage(page, id), log_dir_status(page, broker)];
         values.add_all(readings.into_iter().flatten().map(|reading| reading.words));
     }
 }
 
-fn broker(page: &Page<'_>, id: NodeId) -> [Html; 12] {
+fn broker_cells(page: &Page<'_>, id: NodeId) -> [Html; 12] {
     let status = &page.facts.status;
     let broker = page.image.broker(id);
     let loads = &page.metadata.counts.brokers;
@@ -480,7 +481,7 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Html; 12] {
     };
     let heartbeat = age.map(|ms| Timestamp(status.at.0.saturating_sub_unsigned(*ms)));
     let host = broker.and_then(|broker| broker.endpoints.first());
-    let directories = broker.and_then(|broker| directories(page, broker));
+    let directories = broker.and_then(|broker| log_dir_status(page, broker));
 
     [
         html! { b id={ "broker-" (id.0) } { (page.broker_link(id.0)) } },
@@ -496,9 +497,9 @@ fn broker(page: &Page<'_>, id: NodeId) -> [Html; 12] {
         optional(broker.map(|broker| listeners(&broker.endpoints))),
         text(number(load.leader_count)),
         text(number(load.replica_count())),
-        optional(disk(page, id).map(Reading::cell)),
+        optional(disk_usage(page, id).map(BrokerMetric::cell)),
         optional(heartbeat.map(|time| ago(time, status.at))),
-        optional(directories.map(Reading::cell)),
-        optional(broker.and_then(|broker| supported(&broker.features))),
+        optional(directories.map(BrokerMetric::cell)),
+        optional(broker.and_then(|broker| max_metadata_version(&broker.features))),
     ]
 }

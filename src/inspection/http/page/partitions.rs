@@ -26,11 +26,11 @@ const COLUMNS: [&str; 4] = [
 ];
 pub(super) const ONLINE: &str = "online";
 const STALE_NOTE: &str = ", as last known; the present number is unknown";
-const MIN_ISR: &str = "These partitions reject acks=all. kafka-topics.sh \
+const UNDER_MIN_ISR_NOTE: &str = "These partitions reject acks=all. kafka-topics.sh \
     --under-min-isr-partitions lists more, because it includes offline partitions and those with \
     fewer replicas than min.insync.replicas.";
 
-fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
+fn worst_condition(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
     let state = Some(found.state).filter(|state| !state.is_fully_in_sync())?;
     let defaults = &page.metadata.counts.default_min_isr;
     let min_isr = defaults.with_config(found.topic.config());
@@ -41,7 +41,7 @@ fn worst(page: &Page<'_>, found: FoundPartition<'_>) -> Option<Condition> {
 /// The values of a partition's row, apart from its name and the time of its state. `healthy_label`
 /// is the state of a partition without trouble.
 fn state_values(page: &Page<'_>, found: FoundPartition<'_>, healthy_label: &str) -> String {
-    let label = worst(page, found).map_or(healthy_label, |worst| worst.label());
+    let label = worst_condition(page, found).map_or(healthy_label, |worst| worst.label());
     let mut values = label.to_owned();
     let leader = found.state.leader();
     if leader >= 0 {
@@ -57,7 +57,7 @@ fn state_values(page: &Page<'_>, found: FoundPartition<'_>, healthy_label: &str)
 }
 
 /// A function that tells how well a partition matches the filter.
-fn ranking(page: &Page<'_>) -> impl FnMut(FoundPartition<'_>) -> Option<Rank> {
+fn search_ranker(page: &Page<'_>) -> impl FnMut(FoundPartition<'_>) -> Option<Rank> {
     let healthy_label = page.healthy_label(ONLINE);
     let defaults = &page.metadata.counts.default_min_isr;
     let is_of_topic = page.view() == "topic";
@@ -83,7 +83,7 @@ fn ranking(page: &Page<'_>) -> impl FnMut(FoundPartition<'_>) -> Option<Rank> {
 
 /// The partition that a search such as `orders-1` names; nothing for another search. There are
 /// several if the names of topics differ only in their letter case.
-pub(super) fn named(page: &Page<'_>, _: Size) -> Html {
+pub(super) fn search_by_name(page: &Page<'_>, _: Size) -> Html {
     let parts = page.term.as_typed().rsplit_once('-');
     let Some((name, Ok(index))) = parts.map(|(name, index)| (name, index.parse())) else {
         return Html::default();
@@ -102,26 +102,26 @@ pub(super) fn named(page: &Page<'_>, _: Size) -> Html {
     table.render(page, found, |found| cells(page, found))
 }
 
-pub(super) fn of_topic(page: &Page<'_>, topic: TopicRef<'_>, note: &str) -> Html {
+pub(super) fn topic_table(page: &Page<'_>, topic: TopicRef<'_>, note: &str) -> Html {
     let all = topic.found_partitions();
     if page.term.is_empty() {
         return table(page, note, all, topic.partition_count());
     }
 
-    let mut rank_of = ranking(page);
+    let mut rank_of = search_ranker(page);
     let found = best_first(all, |found| rank_of(*found));
     let total = found.len();
     table(page, note, found.into_iter(), total)
 }
 
 /// The partitions in the condition that the parameter `state` names.
-pub(super) fn in_condition(page: &Page<'_>) -> Result<Html, Error> {
+pub(super) fn condition_table(page: &Page<'_>) -> Result<Html, Error> {
     let is_named = |condition: &Condition| page.query.get("state") == Some(condition.key());
     let condition = Condition::ALL.into_iter().find(is_named);
     let condition = condition.ok_or_else(|| Error::invalid("Unknown partition state."))?;
 
     let counts = &page.metadata.counts;
-    let mut rank_of = ranking(page);
+    let mut rank_of = search_ranker(page);
     let partitions_of = |topic| {
         let min_isr = counts.default_min_isr.with_config(TopicRef::config(topic));
         let all = topic.found_partitions();
@@ -151,7 +151,7 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Html, Error> {
         }
     }
 
-    // Each topic has at least one row.
+    // Each topic yields at least one row, so it is enough to sort as many topics as rows are shown.
     page.sort_visible(Size::Full, &mut topics);
     let topics = topics
         .iter()
@@ -164,24 +164,24 @@ pub(super) fn in_condition(page: &Page<'_>) -> Result<Html, Error> {
     let note = format!("{}{caveat}", condition.label());
     Ok(html! {
         (table(page, &note, found, total))
-        @if condition == Condition::UnderMinIsr { p.aside { (MIN_ISR) } }
+        @if condition == Condition::UnderMinIsr { p.aside { (UNDER_MIN_ISR_NOTE) } }
     })
 }
 
 /// The partitions with a replica on a broker. Those that the filter names come first, and then
 /// those in trouble, the worst at the top.
-pub(super) fn of_broker(page: &Page<'_>, id: i32) -> Html {
+pub(super) fn broker_table(page: &Page<'_>, id: i32) -> Html {
     let defaults = &page.metadata.counts.default_min_isr;
     let mut ranks = ShapeCache::default();
     let mut named = PartitionList::default();
     let mut lists = <[PartitionList; Condition::ALL.len() + 1]>::default();
     let limit = page.rows_end(Size::Full);
-    let mut match_rank_of = ranking(page);
+    let mut match_rank_of = search_ranker(page);
 
     for found in page.image.partitions_possibly_on(&[id]) {
         let min_isr = defaults.with_config(found.topic.config());
         let rank = ranks.get_or_compute(found.state, min_isr.topic_override, || {
-            let rank = worst(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
+            let rank = worst_condition(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
             found.state.has_replica(id).then_some(rank)
         });
         let Some(rank) = *rank else { continue };
@@ -219,15 +219,17 @@ fn cells(page: &Page<'_>, found: FoundPartition<'_>) -> [Html; 4] {
                 span.whole { (page.topic_link(found.topic.name())) "-" (found.index.0) }
             }
         },
-        condition(page, found),
+        state_cell(page, found),
         optional((leader >= 0).then(|| page.broker_link(leader))),
-        html! { @for id in found.state.replicas() { (replica(page, found.state, *id)) " " } },
+        html! {
+            @for id in found.state.replicas() { (render_replica(page, found.state, *id)) " " }
+        },
     ]
 }
 
 /// The worst condition, since when, and after which event.
-fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Html {
-    let Some(worst) = worst(page, found) else {
+fn state_cell(page: &Page<'_>, found: FoundPartition<'_>) -> Html {
+    let Some(worst) = worst_condition(page, found) else {
         return healthy_state(page, ONLINE);
     };
     let (since, after) = onset(&page.facts.seen.subject(), found, worst);
@@ -240,7 +242,7 @@ fn condition(page: &Page<'_>, found: FoundPartition<'_>) -> Html {
     }
 }
 
-fn is_missing(partition: Partition<'_>, id: i32) -> bool {
+fn is_out_of_sync(partition: Partition<'_>, id: i32) -> bool {
     // Without ELR, an offline partition keeps its last replica in the ISR.
     partition.leader() < 0 || !partition.isr().contains(&id)
 }
@@ -257,7 +259,7 @@ fn replica_notes(
         _ => "not in ISR",
     };
     let notes = [
-        is_missing(partition, id).then(why_missing),
+        is_out_of_sync(partition, id).then(why_missing),
         partition.elr().contains(&id).then_some("(ELR)"),
         partition.adding().contains(&id).then_some("adding"),
         partition.removing().contains(&id).then_some("removing"),
@@ -266,10 +268,10 @@ fn replica_notes(
 }
 
 /// Renders one replica, with a mark if it is outside the ISR. Its directory appears on hover.
-fn replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Html {
+fn render_replica(page: &Page<'_>, partition: Partition<'_>, id: i32) -> Html {
     let directory = partition.directory_of(id).filter(|dir| !is_reserved(*dir));
     html! {
-        span.replica.missing[is_missing(partition, id)]
+        span.replica.missing[is_out_of_sync(partition, id)]
             title=[directory.map(|dir| format!("Directory {}", base64url(dir)))] {
             (page.broker_link(id))
             @for note in replica_notes(page, partition, id) { " " small { (note) } }

@@ -84,7 +84,7 @@ pub(super) fn section(page: &Page<'_>) -> Html {
     let rows = section.render(page, Protection::ALL, |protection| {
         [
             html! { b { (protection.name()) } },
-            states(page, &table, protection),
+            state_cell(page, &table, protection),
             html! { (protection.purpose()) },
         ]
     });
@@ -93,14 +93,14 @@ pub(super) fn section(page: &Page<'_>) -> Html {
 
 /// Renders each state that the protection has at some voter. The voters are named unless all have
 /// the same state.
-fn states(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Html {
+fn state_cell(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Html {
     let groups = ProtectionState::ALL.map(|force| (force, voters_with(table, protection, force)));
 
     html! {
         @for (force, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
             div {
                 @match force {
-                    ProtectionState::On => (state(page.fine(), force.name())),
+                    ProtectionState::On => (state(page.healthy_severity(), force.name())),
                     ProtectionState::Off => (state(Severity::Degraded, force.name())),
                     ProtectionState::Unknown => (state(Severity::Unknown, force.name())),
                     ProtectionState::Unused => span.state { (force.name()) },

@@ -17,7 +17,7 @@ use crate::inspection::http::query::Query;
 use crate::inspection::http::reader::{Metadata, Reader};
 use crate::inspection::source::topic_history::TopicHistory;
 
-/// The state of what the metadata shows as healthy, if the metadata may be stale.
+/// The label that replaces a healthy state, such as "online", while the metadata may be stale.
 pub(super) const UNKNOWN: &str = "unknown";
 
 pub(super) struct Page<'a> {
@@ -94,7 +94,7 @@ impl Page<'_> {
 
     /// The severity for something that the metadata shows as healthy. It is `Unknown` if the
     /// metadata may be stale, so that stale data is never green.
-    pub(super) fn fine(&self) -> Severity {
+    pub(super) fn healthy_severity(&self) -> Severity {
         if self.is_stale() {
             Severity::Unknown
         } else {
@@ -173,7 +173,8 @@ impl Page<'_> {
         events.filter(|event| event.offset <= end).collect()
     }
 
-    /// Fields that keep the other parameters when a form sets `own`.
+    /// Hidden form fields that preserve the query parameters when a form submits the parameter
+    /// `own`.
     pub(super) fn hidden_fields(&self, own: &str) -> Html {
         let kept = self.query.with(own, "").with("page", "").with("check", "");
         html! {

@@ -79,7 +79,7 @@ pub(super) struct Table<'a, const N: usize> {
     pub(super) note: Html,
     /// The text that replaces the number of rows.
     pub(super) total: Option<String>,
-    /// The number of rows, if the items end after the visible ones.
+    /// The total number of rows, for a caller that passes only the items up to the shown page.
     pub(super) rows_min: usize,
     /// A line below the rows.
     pub(super) foot: Option<Html>,
@@ -187,7 +187,7 @@ impl<'a, const N: usize> Table<'a, N> {
                     h2 { (self.title) }
                     span.total { (self.total.clone().unwrap_or_else(|| number(total))) }
                     span.note { (self.note) }
-                    (self.control(page))
+                    (self.filter_or_link(page))
                 }
                 @if rows.is_empty() {
                     p.empty { @if page.search().is_empty() { "None." } @else { "No match." } }
@@ -213,7 +213,7 @@ impl<'a, const N: usize> Table<'a, N> {
     }
 
     /// The filter of a full table, or the link to it.
-    fn control(&self, page: &Page<'_>) -> Html {
+    fn filter_or_link(&self, page: &Page<'_>) -> Html {
         let view = self.view.unwrap_or(self.title).to_lowercase();
         let all = page.to(&view).with("q", page.search());
 

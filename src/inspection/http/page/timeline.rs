@@ -15,7 +15,7 @@ use crate::inspection::history::change::Change;
 use crate::inspection::history::feed::Event;
 
 /// The periods that end with the log: parameter, label and milliseconds.
-const LENGTHS: [(&str, &str, i64); 4] = [
+const PRESET_PERIODS: [(&str, &str, i64); 4] = [
     ("15m", "15 min", 900_000),
     ("1h", "1 h", 3_600_000),
     ("1d", "1 d", DAY_MS),
@@ -35,25 +35,25 @@ const MARGIN_MS: i64 = 5_000;
 const LEADING_GAP_MS_MAX: i64 = 900_000;
 /// The age from which the last record counts as old. An idle leader writes no-op records more
 /// often, unless its config turns them off.
-const IDLE_MS: u64 = 10_000;
+const OLD_RECORD_AGE_MS: u64 = 10_000;
 
-/// The parameter `period`.
+/// The value of the query parameter `period`: the last so many milliseconds, or a fixed period.
 #[derive(Clone, Copy)]
-pub(super) enum Choice {
+pub(super) enum PeriodChoice {
     Last(i64),
     Fixed(Period),
 }
 
-pub(super) fn parse_period(text: &str) -> Result<Choice, &'static str> {
+pub(super) fn parse_period(text: &str) -> Result<PeriodChoice, &'static str> {
     let fixed = || {
         let (from, until) = text.split_once('-')?;
         let from = Timestamp(from.parse().ok()?);
         let until = Timestamp(until.parse().ok()?);
-        (from < until).then_some(Choice::Fixed(Period { from, until }))
+        (from < until).then_some(PeriodChoice::Fixed(Period { from, until }))
     };
 
-    let length = LENGTHS.iter().find(|(name, ..)| *name == text);
-    let last = length.map(|(.., ms)| Choice::Last(*ms));
+    let length = PRESET_PERIODS.iter().find(|(name, ..)| *name == text);
+    let last = length.map(|(.., ms)| PeriodChoice::Last(*ms));
     last.or_else(fixed)
         .ok_or("write 15m, 1h, 1d, all, or FROM-TO in milliseconds since 1970")
 }
@@ -73,7 +73,7 @@ fn with_margins(period: Period) -> Period {
 }
 
 /// The part of the series whose states this node can still replay, with a gap that lasts until now.
-fn replayable(page: &Page<'_>, series: &Series) -> Option<Period> {
+fn replayable_period(page: &Page<'_>, series: &Series) -> Option<Period> {
     let status = &page.facts.status;
     let mut whole = series.period?;
     if let Some(gap) = page.gaps.last() {
@@ -102,12 +102,12 @@ fn last_incident(page: &Page<'_>, series: &Series) -> Option<Period> {
 
 /// The period to show. Without a choice, it has the last incident, the shown moment and the end of
 /// the log.
-fn wanted(page: &Page<'_>, series: &Series, whole: Period) -> Period {
+fn requested_period(page: &Page<'_>, series: &Series, whole: Period) -> Period {
     let since = |from| Period { from, ..whole };
     let from = match page.query.read("period", parse_period).ok().flatten() {
-        Some(Choice::Fixed(period)) => return period,
-        Some(Choice::Last(WHOLE_LOG_MS)) => whole.from,
-        Some(Choice::Last(ms)) => Timestamp(whole.until.0.saturating_sub(ms)),
+        Some(PeriodChoice::Fixed(period)) => return period,
+        Some(PeriodChoice::Last(WHOLE_LOG_MS)) => whole.from,
+        Some(PeriodChoice::Last(ms)) => Timestamp(whole.until.0.saturating_sub(ms)),
         None if !has_graph(page) => whole.from,
         None => {
             let incident = last_incident(page, series);
@@ -121,7 +121,7 @@ fn wanted(page: &Page<'_>, series: &Series, whole: Period) -> Period {
 
 /// The period of the axis. A graph keeps the wanted start even if the history begins later, so that
 /// five calm minutes do not pass for a calm day.
-fn axis(page: &Page<'_>, wanted: Period, whole: Period) -> Period {
+fn axis_period(page: &Page<'_>, wanted: Period, whole: Period) -> Period {
     match whole.overlap(wanted) {
         Some(covered) if has_graph(page) => Period {
             from: wanted.from,
@@ -132,7 +132,7 @@ fn axis(page: &Page<'_>, wanted: Period, whole: Period) -> Period {
     }
 }
 
-fn percent(period: Period, until: Timestamp) -> String {
+fn x_percent(period: Period, until: Timestamp) -> String {
     let share =
         Period { until, ..period }.duration_ms() as f64 / period.duration_ms().max(1) as f64;
     format!("{:.2}%", share * 100.0)
@@ -154,23 +154,23 @@ fn ticks(period: Period) -> Vec<(String, String)> {
             _ => "%R",
         };
         let label = jiff::Timestamp::from_millisecond(ms).ok()?.strftime(format);
-        Some((percent(period, Timestamp(ms)), label.to_string()))
+        Some((x_percent(period, Timestamp(ms)), label.to_string()))
     });
     ticks.collect()
 }
 
 /// A sentence for each way in which the graph of `wanted` is partial.
-fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Html {
+fn coverage_notes(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Html {
     let now = page.now;
     let metadata = page.metadata;
     let is_behind = series.end_offset <= metadata.provenance.offset
         && (page.is_past() || age_ms(whole.until, metadata.provenance.time) > 1_000);
-    let is_old = wanted.until >= whole.until && age_ms(whole.until, now) > IDLE_MS;
+    let is_old = wanted.until >= whole.until && age_ms(whole.until, now) > OLD_RECORD_AGE_MS;
     let earlier = Period {
         until: wanted.from,
         ..whole
     };
-    let gaps = Vec::from_iter(page.gaps.touching(wanted));
+    let gaps = Vec::from_iter(page.gaps.overlapping(wanted));
 
     html! {
         @if let Some(gap) = gaps.last() {
@@ -207,7 +207,7 @@ fn limits(page: &Page<'_>, series: &Series, wanted: Period, whole: Period) -> Ht
 }
 
 /// The class and the label of an event's mark.
-fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
+fn event_marker(event: &Event) -> Option<(&'static str, &'static str)> {
     let is_fencing =
         |(old, new): (&Broker, &Broker)| old.epoch == new.epoch && new.fenced && !old.fenced;
     match &event.change {
@@ -226,7 +226,7 @@ fn mark(event: &Event) -> Option<(&'static str, &'static str)> {
 }
 
 /// The slider with the marks of events, and the axis.
-fn track(page: &Page<'_>, period: Period, whole: Period) -> Html {
+fn slider(page: &Page<'_>, period: Period, whole: Period) -> Html {
     // The last mark of a column is drawn, so unclean elections are added once more at the end.
     let events = page
         .events
@@ -239,7 +239,7 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Html {
     for event in events.chain(unclean) {
         let from = event.time;
         let columns = period.column_range(Period { from, ..period }, COLUMNS);
-        marks.extend(mark(event).map(|mark| (columns.start, (mark, event.time))));
+        marks.extend(event_marker(event).map(|mark| (columns.start, (mark, event.time))));
     }
 
     let shown = page.moment.unwrap_or(period.until);
@@ -247,7 +247,7 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Html {
         div.track {
             svg aria-hidden="true" {
                 @for ((class, label), time) in marks.into_values() {
-                    rect.(class) x=(percent(period, time)) width="3" height="8" {
+                    rect.(class) x=(x_percent(period, time)) width="3" height="8" {
                         title { (label) ", " (clock(time, page.now)) }
                     }
                 }
@@ -261,11 +261,11 @@ fn track(page: &Page<'_>, period: Period, whole: Period) -> Html {
 }
 
 /// The heading and the graph.
-fn drawing(page: &Page<'_>, series: &Series, period: Period, whole: Period) -> Html {
+fn graph_section(page: &Page<'_>, series: &Series, period: Period, whole: Period) -> Html {
     let lines = html! {
         @for (x, _) in ticks(period) { line x1=(x) x2=(x) y2="100%" {} }
         @if let Some(time) = page.moment.filter(|time| period.contains(*time)) {
-            line.moment x1=(percent(period, time)) x2=(percent(period, time)) y2="100%" {}
+            line.moment x1=(x_percent(period, time)) x2=(x_percent(period, time)) y2="100%" {}
         }
     };
     let graph = graph::render(page, series, period, whole.from, &lines);
@@ -275,7 +275,7 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period, whole: Period) -> H
     let incident = incident.map(|last| format!("{}-{}", last.from.0, last.until.0));
     let mut choices = vec![("", "auto")];
     choices.extend(incident.as_deref().map(|value| (value, "last incident")));
-    choices.extend(LENGTHS.map(|(value, label, _)| (value, label)));
+    choices.extend(PRESET_PERIODS.map(|(value, label, _)| (value, label)));
 
     html! {
         div.head {
@@ -297,16 +297,18 @@ fn drawing(page: &Page<'_>, series: &Series, period: Period, whole: Period) -> H
 pub(super) fn render(page: &Page<'_>) -> Html {
     let series = page.reader.series();
     let has_graph = has_graph(page);
-    let periods = replayable(page, &series).map(|whole| {
-        let wanted = wanted(page, &series, whole);
-        (axis(page, wanted, whole), wanted, whole)
+    let periods = replayable_period(page, &series).map(|whole| {
+        let wanted = requested_period(page, &series, whole);
+        (axis_period(page, wanted, whole), wanted, whole)
     });
     let drawn = if has_graph { periods } else { None };
     let typed = page.rejected_time.as_ref().map(|(typed, _)| *typed);
 
     html! {
         form #timeline.box[has_graph] {
-            @if let Some((period, _, whole)) = drawn { (drawing(page, &series, period, whole)) }
+            @if let Some((period, _, whole)) = drawn {
+                (graph_section(page, &series, period, whole))
+            }
             div #travel {
                 p {
                     input #at name="at" value=[typed.or_else(|| page.query.get("at"))]
@@ -316,7 +318,7 @@ pub(super) fn render(page: &Page<'_>) -> Html {
                     kbd.wide { "t" }
                 }
                 @match periods {
-                    Some((period, _, whole)) => (track(page, period, whole)),
+                    Some((period, _, whole)) => (slider(page, period, whole)),
                     None => span.dim { "The timeline appears once this node has read its metadata \
                                         log." },
                 }
@@ -328,7 +330,7 @@ pub(super) fn render(page: &Page<'_>) -> Html {
                 }
             }
             @if let Some((_, wanted, whole)) = drawn {
-                p.limits { (limits(page, &series, wanted, whole)) }
+                p.limits { (coverage_notes(page, &series, wanted, whole)) }
             }
             (page.hidden_fields("at"))
             @if let Some(at) = page.query.get("at") { input type="hidden" name="shown" value=(at); }

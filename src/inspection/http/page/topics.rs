@@ -26,18 +26,18 @@ use crate::inspection::http::response::Error;
 use crate::inspection::tree::secrets::is_secret_config;
 
 /// The maximum number of config values that the list shows of a topic.
-const VALUES_MAX: usize = 2;
+const SHOWN_CONFIGS_MAX: usize = 2;
 
 /// A topic's page shows these configs even if nothing sets them.
-const MAIN_KEYS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
+const MAIN_CONFIGS: [&str; 4] = ["cleanup.policy", MIN_ISR, "retention.bytes", "retention.ms"];
 
-const ASSUMED: &str = "Assumed for topics without min.insync.replicas. kraftd cannot see the \
-    actual value, which is in the brokers' server.properties: set min.insync.replicas as a \
+const ASSUMED_MIN_ISR_NOTE: &str = "Assumed for topics without min.insync.replicas. kraftd cannot \
+    see the actual value, which is in the brokers' server.properties: set min.insync.replicas as a \
     cluster-wide dynamic config.";
 
 /// Renders the number of partitions in each condition, such as offline, as a link to those
 /// partitions.
-pub(super) fn conditions(page: &Page<'_>) -> Html {
+pub(super) fn condition_counts(page: &Page<'_>) -> Html {
     // The brokers report the effective value for each topic.
     let brokers = page.cluster.source.broker_view();
     let counts = &page.metadata.counts;
@@ -65,7 +65,7 @@ pub(super) fn conditions(page: &Page<'_>) -> Html {
                         }
                         (condition.label())
                         @if let (Condition::UnderMinIsr, Some(value)) = (condition, assumed) {
-                            span title=(ASSUMED) { " (assuming " (value) ")" }
+                            span title=(ASSUMED_MIN_ISR_NOTE) { " (assuming " (value) ")" }
                         }
                     }
                 }
@@ -75,15 +75,15 @@ pub(super) fn conditions(page: &Page<'_>) -> Html {
 }
 
 /// The worst condition of a topic, with its number of partitions.
-fn worst(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
+fn worst_condition(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Condition, usize)> {
     let counts = page.metadata.counts.topic_counts(topic)?;
     let mut worst_first = Condition::ALL.into_iter().zip(*counts);
     worst_first.find(|(_, count)| *count > 0)
 }
 
 /// The severity and the words of a topic's state, unless it is healthy.
-fn trouble(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Severity, String)> {
-    let (condition, count) = worst(page, topic)?;
+fn unhealthy_state(page: &Page<'_>, topic: TopicRef<'_>) -> Option<(Severity, String)> {
+    let (condition, count) = worst_condition(page, topic)?;
     let words = format!("{} {}", number(count), condition.label());
     Some((Severity::of(condition), words))
 }
@@ -102,13 +102,14 @@ fn short_value(key: &str, value: &str) -> String {
     config_time(key, value).unwrap_or_else(|| quote(value))
 }
 
-/// `healthy_label` is the state of a topic without trouble.
-fn describe(page: &Page<'_>, topic: TopicRef<'_>, healthy_label: &str, values: &mut Values<'_>) {
+/// Adds the values by which a search finds a topic. `healthy_label` is the state shown for a
+/// healthy topic.
+fn add_search_values(page: &Page<'_>, topic: TopicRef<'_>, healthy_label: &str, values: &mut Values<'_>) {
     values.name(topic.name());
     values.id(topic.id());
     values.number(topic.partition_count());
     values.add_all(replica_count(topic));
-    match trouble(page, topic) {
+    match unhealthy_state(page, topic) {
         Some((_, words)) => values.add(words),
         None => values.add(healthy_label),
     }
@@ -117,8 +118,8 @@ fn describe(page: &Page<'_>, topic: TopicRef<'_>, healthy_label: &str, values: &
         values.config(key, value);
     }
     if topic.config().is_some_and(|all| all.len() > 1) {
-        // Someone may copy the whole cell.
-        let shown = public_configs(topic).take(VALUES_MAX);
+        // A user may paste the whole config cell into the search, so its text must match too.
+        let shown = public_configs(topic).take(SHOWN_CONFIGS_MAX);
         let pairs = shown.map(|(key, value)| format!("{key}={}", short_value(key, value)));
         values.add(Vec::from_iter(pairs).join(" "));
     }
@@ -130,7 +131,7 @@ fn config_cell(page: &Page<'_>, topic: TopicRef<'_>) -> Option<Html> {
     let total = topic.config()?.len();
     let mut shown = Vec::from_iter(public_configs(topic));
     shown.sort_by_cached_key(|(key, value)| !page.term.finds(|values| values.config(key, value)));
-    shown.truncate(VALUES_MAX);
+    shown.truncate(SHOWN_CONFIGS_MAX);
 
     Some(html! {
         @for (key, value) in &shown { span.pair { (key) "=" (text(short_value(key, value))) } " " }
@@ -143,7 +144,7 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
     let sort = page.query.get("sort");
     let healthy_label = page.healthy_label(ONLINE);
     let found = page.image.topics_unordered().filter_map(|topic| {
-        let describe = |values: &mut Values<'_>| describe(page, topic, healthy_label, values);
+        let describe = |values: &mut Values<'_>| add_search_values(page, topic, healthy_label, values);
         Some((topic, page.term.rank(describe)?))
     });
 
@@ -171,7 +172,7 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
             continue;
         }
 
-        let rank = plain.or_else(|| worst(page, topic).map(|(condition, _)| weight(condition)));
+        let rank = plain.or_else(|| worst_condition(page, topic).map(|(condition, _)| weight(condition)));
         let own = key(rank.unwrap_or(0));
         if first.len() < limit {
             first.push(own);
@@ -208,7 +209,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
         .iter()
         .filter_map(|name| page.image.topic_by_name(name));
     table.render(page, topics, |topic| {
-        let condition = match trouble(page, topic) {
+        let condition = match unhealthy_state(page, topic) {
             Some((severity, words)) => state(severity, words),
             None => healthy_state(page, ONLINE),
         };
@@ -223,7 +224,7 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
 }
 
 /// The topic that the parameter `name` names. The history remains after it was deleted.
-pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
+pub(super) fn topic_page(page: &Page<'_>) -> Result<Html, Error> {
     let name = page.query.get("name");
     let name = name.ok_or_else(|| Error::invalid("'name' is missing."))?;
     let topic = page.image.topic_by_name(name);
@@ -246,13 +247,13 @@ pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
         div.columns {
             div {
                 @if let Some(topic) = topic {
-                    (verdict::of(page, Scope::Topic(name)))
-                    (partitions::of_topic(page, topic, &note))
-                    (acls::of_topic(page, name))
-                    div #configs { (configuration(page, name)) }
+                    (verdict::findings_in(page, Scope::Topic(name)))
+                    (partitions::topic_table(page, topic, &note))
+                    (acls::topic_acls(page, name))
+                    div #configs { (config_table(page, name)) }
                 } @else {
-                    (deleted::one(page, name))
-                    (acls::of_topic(page, name))
+                    (deleted::topic_page(page, name))
+                    (acls::topic_acls(page, name))
                 }
             }
             (changes::feed(page, &filter))
@@ -262,7 +263,7 @@ pub(super) fn one(page: &Page<'_>) -> Result<Html, Error> {
 
 /// The assumed value, and its source, of a config that a broker's `server.properties` can set under
 /// one of `names`.
-fn assumption(page: &Page<'_>, key: &str, default: Html, names: &[&str]) -> (Html, Html) {
+fn assumed_value(page: &Page<'_>, key: &str, default: Html, names: &[&str]) -> (Html, Html) {
     let stated = page.metadata.counts.default_min_isr.static_value();
     let (value, source) = match stated {
         Some(value) if key == MIN_ISR => (text(value), "this node's value"),
@@ -275,7 +276,7 @@ fn assumption(page: &Page<'_>, key: &str, default: Html, names: &[&str]) -> (Htm
 
 /// The table of a topic's configs. A value that the metadata does not determine is marked as
 /// assumed.
-fn configuration(page: &Page<'_>, topic: &str) -> Html {
+fn config_table(page: &Page<'_>, topic: &str) -> Html {
     let values = |broker| {
         let layers = Layers::of_broker(page.image, broker);
         effective_configs(layers, |key| page.image.topic_config(topic)?.get(key))
@@ -304,7 +305,7 @@ fn configuration(page: &Page<'_>, topic: &str) -> Html {
             Source::Topic => (known, html! { b { "topic" } }),
             Source::Cluster => (known, text("cluster")),
             _ if fallbacks.is_empty() => (known, html! { span.dim { "default" } }),
-            _ => assumption(page, key, known, fallbacks),
+            _ => assumed_value(page, key, known, fallbacks),
         };
         let source = html! {
             (source)
@@ -315,7 +316,7 @@ fn configuration(page: &Page<'_>, topic: &str) -> Html {
 
         let row = [html! { span.whole.key { (key) } }, value, source];
         let is_dynamic = matches!(config.source, Source::Topic | Source::Cluster);
-        if is_dynamic || MAIN_KEYS.contains(&key) || overrides.contains_key(key) {
+        if is_dynamic || MAIN_CONFIGS.contains(&key) || overrides.contains_key(key) {
             main_rows.push(row);
         } else {
             unset_rows.push(row);

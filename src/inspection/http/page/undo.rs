@@ -28,34 +28,34 @@ use crate::inspection::source::broker_defaults::topic_defaults;
 use crate::inspection::source::past::{At, Target};
 
 /// The parameter that only the refreshes of an undo send: the offset at which it was opened.
-pub(super) const OPENED: &str = "opened";
+pub(super) const OPENED_PARAM: &str = "opened";
 /// How long the page waits for a broker's defaults.
-const BROKER_WAIT: Duration = Duration::from_secs(2);
+const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of changes that the page undoes. The order of the steps matters, so it shows
 /// all of them or none.
 const CHANGES_MAX: usize = 200;
 /// The kinds of lines that [`undo::is_relevant`] accepts.
-const KINDS: [&str; 7] = [
+const UNDOABLE_KINDS: [&str; 7] = [
     "topic", "config", "acl", "quota", "scram", "token", "feature",
 ];
-const SCRIPT: &str = "`kraftd history --undo` prints the commands as a script, and reads the whole \
-                      log.";
+const SCRIPT_HINT: &str = "`kraftd history --undo` prints the commands as a script, and reads the \
+    whole log.";
 
 /// The query for the undo view of the changes from `offset` on. The commands start from the
 /// present, so it has no parameter `at`.
-fn since(offset: Offset) -> Query {
+fn query_since(offset: Offset) -> Query {
     Query::default().with("view", "undo").with("since", offset)
 }
 
 /// The address for all changes after `offset`.
 pub(super) fn link_after(offset: Offset) -> String {
-    since(offset.next()).link()
+    query_since(offset.next()).link()
 }
 
 /// Renders a link to the undo view of the changes from `first` to `last`. With a `topic`, that view
 /// reads them from the log if the node no longer keeps them.
 fn link(first: Offset, last: Offset, topic: Option<&str>) -> Html {
-    let query = since(first).with("until", last);
+    let query = query_since(first).with("until", last);
     let query = query.with("topic", topic.unwrap_or_default());
     html! { a.undo href=(query.link()) { "Details and undo" } }
 }
@@ -73,7 +73,7 @@ pub(super) fn link_of_event(event: &Event) -> Html {
 /// Renders the link to the undo view of a line. Nothing for a line that no request can take back,
 /// such as a fencing.
 pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Html {
-    if !KINDS.contains(&line.kind) {
+    if !UNDOABLE_KINDS.contains(&line.kind) {
         return Html::default();
     }
 
@@ -87,20 +87,20 @@ pub(super) fn link_of_line(page: &Page<'_>, line: &Line, filter: &Filter) -> Htm
     link(line.first_offset, line.offset, topic)
 }
 
-pub(super) fn opened(query: &Query) -> Option<Offset> {
-    query.get(OPENED)?.parse().ok().map(Offset)
+pub(super) fn opened_offset(query: &Query) -> Option<Offset> {
+    query.get(OPENED_PARAM)?.parse().ok().map(Offset)
 }
 
 /// Whether the request may have to plan an undo.
 pub(super) fn needs_plan(reader: &Reader, query: &Query) -> bool {
-    match opened(query) {
+    match opened_offset(query) {
         Some(opened) => (reader.opened_undos.get(&UndoKey::new(query, opened))).is_none(),
         None => query.get("view") == Some("undo"),
     }
 }
 
 /// The changes to undo.
-struct Selection<'a> {
+struct UndoSelection<'a> {
     /// The events, the newest first.
     events: Vec<&'a Event>,
     /// The topic to which the commands are confined, as with `--topic`.
@@ -120,14 +120,14 @@ pub(super) fn view(page: &Page<'_>) -> Result<Html, Error> {
     Ok(html! {
         div.title { h2 { "Undo" } span.dim { "kraftd does not run these commands." } }
         section {
-            (checklist(page, |opened| select(page, first, last.min(opened))))
-            p.foot { (prose(SCRIPT)) }
+            (checklist(page, |opened| select_changes(page, first, last.min(opened))))
+            p.foot { (prose(SCRIPT_HINT)) }
         }
     })
 }
 
 /// The changes from `first` to `last`, or why the page does not undo them.
-fn select<'a>(page: &'a Page<'_>, first: Offset, last: Offset) -> Result<Selection<'a>, String> {
+fn select_changes<'a>(page: &'a Page<'_>, first: Offset, last: Offset) -> Result<UndoSelection<'a>, String> {
     let topic = page.query.get("topic");
     let filter = Filter {
         topic: topic.map(str::to_owned),
@@ -153,10 +153,11 @@ fn select<'a>(page: &'a Page<'_>, first: Offset, last: Offset) -> Result<Selecti
     // that ACL, so it is undone although it matches other topics too.
     let has_own_change = events.iter().any(|event| event.change.topic() == topic);
     let topic = if has_own_change { topic } else { None };
-    Ok(Selection { events, topic })
+    Ok(UndoSelection { events, topic })
 }
 
-/// Why the page may lack changes between two offsets. A part of the commands could mislead.
+/// Why this node may not know all changes from `first` to `last`. An incomplete undo script could
+/// mislead the user.
 fn why_incomplete(page: &Page<'_>, first: Offset, last: Offset) -> Option<String> {
     let start = match &page.topic_history {
         Some(Ok(history)) if history.outdated_after.is_some_and(|end| end < last) => None,
@@ -173,7 +174,7 @@ fn why_incomplete(page: &Page<'_>, first: Offset, last: Offset) -> Option<String
 
 /// The steps that undo `events`, of which the newest is first.
 pub(super) fn steps(page: &Page<'_>, topic: Option<&str>, events: Vec<&Event>) -> Html {
-    checklist(page, |_| Ok(Selection { events, topic }))
+    checklist(page, |_| Ok(UndoSelection { events, topic }))
 }
 
 /// The undo on the page of a deleted topic, after its first command has created the topic. Further
@@ -188,7 +189,7 @@ pub(super) fn of_recreated_topic(page: &Page<'_>) -> Html {
         let mut events = page.undoable_events();
         events.retain(|event| event.offset <= opened);
         let (event, _) = undo::deletion(name, events).ok_or("The deletion is no longer known.")?;
-        Ok(Selection {
+        Ok(UndoSelection {
             events: vec![event],
             topic: None,
         })
@@ -201,7 +202,7 @@ pub(super) fn of_recreated_topic(page: &Page<'_>) -> Html {
 /// Renders the undo as it was opened. `select` gets the offset of that moment.
 fn checklist<'a>(
     page: &Page<'_>,
-    select: impl FnOnce(Offset) -> Result<Selection<'a>, String>,
+    select: impl FnOnce(Offset) -> Result<UndoSelection<'a>, String>,
 ) -> Html {
     let opened = page.opened.unwrap_or(page.metadata.provenance.offset);
     let key = UndoKey::new(&page.query, opened);
@@ -214,12 +215,13 @@ fn checklist<'a>(
             .inspect(|planned| undos.insert(key, Arc::clone(planned))),
     };
 
-    // An obstacle can pass, so it starts no undo. It must not end one either.
+    // An error may be temporary, so it does not pin a new undo to this offset. An undo that is
+    // already pinned stays pinned.
     let is_pinned = checklist.is_ok() || page.opened.is_some();
     html! {
-        div data-pinned=[is_pinned.then(|| format!("{OPENED}={opened}"))] {
+        div data-pinned=[is_pinned.then(|| format!("{OPENED_PARAM}={opened}"))] {
             @match checklist {
-                Ok(checklist) => (all_steps(page, &checklist)),
+                Ok(checklist) => (render_steps(page, &checklist)),
                 Err(why) => p.empty { (why) },
             }
         }
@@ -231,7 +233,7 @@ fn checklist<'a>(
 fn plan(
     page: &Page<'_>,
     opened: Offset,
-    Selection { events, topic }: Selection<'_>,
+    UndoSelection { events, topic }: UndoSelection<'_>,
 ) -> Result<Arc<Checklist>, String> {
     let image = if opened == page.metadata.provenance.offset {
         page.image.clone()
@@ -259,10 +261,10 @@ fn reported_defaults(reader: &Reader, image: &Image) -> ReportedDefaults {
     };
     let brokers = image.brokers().values().filter(|broker| broker.is_active());
     let targets = Vec::from_iter(brokers.map(|broker| pool.target(broker)));
-    Handle::current().block_on(topic_defaults(&pool, &targets, BROKER_WAIT))
+    Handle::current().block_on(topic_defaults(&pool, &targets, BROKER_TIMEOUT))
 }
 
-fn all_steps(page: &Page<'_>, checklist: &Checklist) -> Html {
+fn render_steps(page: &Page<'_>, checklist: &Checklist) -> Html {
     let progress = checklist.progress(page.image);
     let total = progress.len();
     let done = progress
@@ -273,7 +275,7 @@ fn all_steps(page: &Page<'_>, checklist: &Checklist) -> Html {
     let mut of_commands = progress.into_iter();
     html! {
         ul.findings aria-label="Steps" {
-            @for step in &checklist.steps { (one_step(page, step, &mut of_commands)) }
+            @for step in &checklist.steps { (render_step(page, step, &mut of_commands)) }
             @if checklist.steps.is_empty() { li { "These changes cancel each other out." } }
             @if total > 0 {
                 li {
@@ -294,7 +296,7 @@ fn all_steps(page: &Page<'_>, checklist: &Checklist) -> Html {
 }
 
 /// Renders a step, and takes the progress of its commands from `progress`.
-fn one_step(
+fn render_step(
     page: &Page<'_>,
     step: &ListedStep,
     progress: &mut impl Iterator<Item = Progress>,
@@ -313,14 +315,14 @@ fn one_step(
                 (whole_values(&event.change))
                 @for note in &step.notes { p.remedy { (prose(note)) } }
                 @for (listed, progress) in step.commands.iter().zip(progress) {
-                    (one_command(listed, progress))
+                    (render_command(listed, progress))
                 }
             }
         }
     }
 }
 
-fn one_command(listed: &Command, progress: Progress) -> Html {
+fn render_command(listed: &Command, progress: Progress) -> Html {
     html! {
         @if listed.needs_consent {
             // The button copies only the code: a pasted comment would do nothing, and say nothing.

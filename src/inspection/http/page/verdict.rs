@@ -35,10 +35,10 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Html {
                     span { (prose(cause)) }
                 }
                 @if let Some(first) = first {
-                    " " (age(page, first)) " "
+                    " " (finding_age(page, first)) " "
                     @if !is_overview {
                         a href="?" { "Effects and fix" }
-                    } @else if let Some((link, label)) = link(first) {
+                    } @else if let Some((link, label)) = node_link(first) {
                         a href=(link) { (label) }
                     }
                 }
@@ -56,7 +56,7 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Html {
         }
         @if is_overview {
             (problems(page, entries.get(1..).unwrap_or_default()))
-            (losses(page, verdict))
+            (possible_losses(page, verdict))
             @for found in verdict.findings().iter().filter(|found| is_prominent(found)) {
                 @let advice = found.advice.to_string();
                 p.unchecked { (state(Severity::Degraded, &found.text)) " " (prose(&advice)) }
@@ -65,13 +65,13 @@ pub(super) fn banner(page: &Page<'_>, verdict: &Verdict) -> Html {
             (advice(page, verdict))
             @if let Some(line) = verdict.mode_line() { p.unchecked.dim { (line) } }
             @if let Some(line) = verdict.accepted_line() { p.unchecked.dim { (line) } }
-            (coverage(verdict))
+            (checked_areas(verdict))
         }
     }
 }
 
 /// Renders which areas were checked. The list of what could not be checked is collapsed.
-fn coverage(verdict: &Verdict) -> Html {
+fn checked_areas(verdict: &Verdict) -> Html {
     html! {
         @if let Some(line) = verdict.checked_line() {
             p.unchecked.dim { (line) " " (verdict.not_covered_line()) }
@@ -90,13 +90,13 @@ fn is_prominent(finding: &Finding) -> bool {
 }
 
 /// Renders how long ago the problem began, if the finding's text ends with that time.
-fn age(page: &Page<'_>, finding: &Finding) -> Html {
+fn finding_age(page: &Page<'_>, finding: &Finding) -> Html {
     let since = finding.time_at_end_of_text();
     html! { @if let Some(time) = since { span.dim { (ago(time, page.now)) } } }
 }
 
 /// The view that shows what a finding concerns, and its name.
-fn link(finding: &Finding) -> Option<(String, String)> {
+fn node_link(finding: &Finding) -> Option<(String, String)> {
     match (finding.controller, &finding.brokers[..]) {
         (Some(id), _) => Some((format!("?view=quorum#voter-{id}"), format!("Voter {id}"))),
         (None, [id]) => Some((format!("?view=broker&name={id}"), format!("Broker {id}"))),
@@ -106,7 +106,7 @@ fn link(finding: &Finding) -> Option<(String, String)> {
 
 fn effect_line(finding: &Finding, effect: &Effect) -> Html {
     // The lists by state lack the partitions that a sick broker blocks with a full ISR.
-    let target = match link(finding) {
+    let target = match node_link(finding) {
         Some((broker, _)) if finding.check == Check::BrokerSick => broker,
         _ => format!("?view=partitions&state={}", effect.condition.key()),
     };
@@ -116,7 +116,7 @@ fn effect_line(finding: &Finding, effect: &Effect) -> Html {
 }
 
 /// The advice and its commands.
-fn fix(page: &Page<'_>, finding: &Finding) -> Html {
+fn render_fix(page: &Page<'_>, finding: &Finding) -> Html {
     html! {
         p.remedy { (prose(&finding.advice.to_string())) }
         @for text in finding.commands(Bootstrap::from_metadata(page.image)) { (command(&text)) }
@@ -125,14 +125,14 @@ fn fix(page: &Page<'_>, finding: &Finding) -> Html {
 
 fn details(page: &Page<'_>, finding: &Finding) -> Html {
     html! {
-        (unseen_failure(page, finding).unwrap_or_default())
+        (earlier_failure_note(page, finding).unwrap_or_default())
         @for effect in &finding.effects { (effect_line(finding, effect)) }
-        (fix(page, finding))
+        (render_fix(page, finding))
     }
 }
 
 /// Renders that the time of a broker's fencing may not be the time of its failure.
-fn unseen_failure(page: &Page<'_>, finding: &Finding) -> Option<Html> {
+fn earlier_failure_note(page: &Page<'_>, finding: &Finding) -> Option<Html> {
     let [id] = finding.brokers[..] else {
         return None;
     };
@@ -148,21 +148,21 @@ fn unseen_failure(page: &Page<'_>, finding: &Finding) -> Option<Html> {
 /// The effects, what else is known of the node, and what to do.
 fn entry_details(page: &Page<'_>, entry: &Entry<'_>) -> Html {
     html! {
-        (unseen_failure(page, entry.lead_finding()).unwrap_or_default())
+        (earlier_failure_note(page, entry.lead_finding()).unwrap_or_default())
         @for (finding, effect) in entry.effects() { (effect_line(finding, effect)) }
         @for other in entry.other_findings() { p { (prose(&other.text)) } }
-        @for finding in entry.advising_findings() { (fix(page, finding)) }
+        @for finding in entry.advising_findings() { (render_fix(page, finding)) }
         @for warning in entry.warnings() { p.remedy { (prose(warning)) } }
     }
 }
 
 fn list_item(page: &Page<'_>, severity: Severity, lead: &Finding, details: &Html) -> Html {
-    let link = link(lead).filter(|(link, _)| *link != page.query.link());
+    let link = node_link(lead).filter(|(link, _)| *link != page.query.link());
     let node = lead.controller.or_else(|| lead.brokers.first().copied());
     html! {
         li data-key={ (lead.check.name()) @if let Some(id) = node { "-" (id) } } {
             p {
-                (state(severity, prose(&lead.text))) " " (age(page, lead))
+                (state(severity, prose(&lead.text))) " " (finding_age(page, lead))
                 @if let Some((link, label)) = link { " " a href=(link) { (label) } }
             }
             div.details { (details) }
@@ -170,12 +170,12 @@ fn list_item(page: &Page<'_>, severity: Severity, lead: &Finding, details: &Html
     }
 }
 
-pub(super) fn item(page: &Page<'_>, finding: &Finding) -> Html {
+pub(super) fn finding_item(page: &Page<'_>, finding: &Finding) -> Html {
     list_item(page, finding.severity, finding, &details(page, finding))
 }
 
 /// The first `max` items, and a link to the others.
-fn limited(items: impl ExactSizeIterator<Item = Html>, max: usize) -> Html {
+fn truncated_list(items: impl ExactSizeIterator<Item = Html>, max: usize) -> Html {
     let more = items.len().saturating_sub(max);
     html! {
         @for item in items.take(max) { (item) }
@@ -190,12 +190,12 @@ fn problems(page: &Page<'_>, entries: &[Entry<'_>]) -> Html {
     });
     html! {
         @if !entries.is_empty() {
-            ul.findings.box aria-label="Problems" { (limited(items, PROBLEMS_MAX)) }
+            ul.findings.box aria-label="Problems" { (truncated_list(items, PROBLEMS_MAX)) }
         }
     }
 }
 
-fn losses(page: &Page<'_>, verdict: &Verdict) -> Html {
+fn possible_losses(page: &Page<'_>, verdict: &Verdict) -> Html {
     html! {
         @if verdict.message_loss_findings().next().is_some() {
             ul.findings.box aria-label="Possible losses" {
@@ -223,14 +223,16 @@ fn advice(page: &Page<'_>, verdict: &Verdict) -> Html {
                     b { "Advice" } " " span.total { (count(advice.len(), "finding")) } " "
                     span.dim.first { (first.text) }
                 }
-                ul.findings { (limited(advice.iter().map(|found| item(page, found)), ADVICE_MAX)) }
+                ul.findings {
+                    (truncated_list(advice.iter().map(|one| finding_item(page, one)), ADVICE_MAX))
+                }
             }
         }
     }
 }
 
 /// What `kraftd status --topic` or `--broker` prints. Nothing for an earlier state.
-pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Html {
+pub(super) fn findings_in(page: &Page<'_>, scope: Scope<'_>) -> Html {
     if page.is_past() {
         return Html::default();
     }
@@ -245,13 +247,13 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Html {
 
     html! {
         (problems(page, &verdict.entries()))
-        (losses(page, &verdict))
+        (possible_losses(page, &verdict))
         @if !verdict.explanations().is_empty() {
             details #why.box {
                 summary { b { "The state of each replica, and all fixes" } }
                 ul.findings {
                     @for explanation in verdict.explanations().iter().take(EXAMPLES_MAX) {
-                        (explained(explanation, &shared, bootstrap))
+                        (render_explanation(explanation, &shared, bootstrap))
                     }
                     @for remedy in &shared {
                         li {
@@ -270,7 +272,7 @@ pub(super) fn of(page: &Page<'_>, scope: Scope<'_>) -> Html {
         }
         (recent_changes::list(page, scope))
         (advice(page, &verdict))
-        @if matches!(scope, Scope::Topic(_)) { (coverage(&verdict)) }
+        @if matches!(scope, Scope::Topic(_)) { (checked_areas(&verdict)) }
     }
 }
 
@@ -303,7 +305,8 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Html {
         Reply::No => (Severity::Degraded, answer.reply.title()),
     };
 
-    // The first line of a yes says that the stop is safe.
+    // The first line of a yes says that the stop is safe, so it is dropped until the full check has
+    // confirmed that.
     let lines = &answer.lines[usize::from(is_unproven_yes)..];
     let now = page.now;
     html! {
@@ -323,7 +326,7 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Html {
     }
 }
 
-fn explained(explanation: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Html {
+fn render_explanation(explanation: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Html {
     html! {
         li {
             p { (state(Severity::of(explanation.condition), &explanation.text)) }

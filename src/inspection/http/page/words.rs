@@ -19,18 +19,18 @@ const UNFOLDED_BYTES_MAX: usize = 600;
 const MINUTE_MS: u64 = 60_000;
 
 /// White space that a browser would merge, or show like a single space.
-static ODD_SPACES: LazyLock<Regex> = LazyLock::new(|| pattern(r"\s{2,}|[^\S ]"));
-/// The white space of [`ODD_SPACES`], and also a space at either end of a value.
-static ODD_SPACES_OF_VALUE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\s{2,}|[^\S ]|^ | $"));
+static UNUSUAL_SPACES: LazyLock<Regex> = LazyLock::new(|| compile_regex(r"\s{2,}|[^\S ]"));
+/// The white space of [`UNUSUAL_SPACES`], and also a space at either end of a value.
+static UNUSUAL_VALUE_SPACES: LazyLock<Regex> = LazyLock::new(|| compile_regex(r"\s{2,}|[^\S ]|^ | $"));
 
-fn pattern(text: &str) -> Regex {
+fn compile_regex(text: &str) -> Regex {
     Regex::new(text).expect("the pattern is valid")
 }
 
 /// A value as text; a dash if it is empty.
 pub(super) fn text(value: impl ToString) -> Html {
     let value = value.to_string();
-    let marked = mark_spaces(&value, &ODD_SPACES_OF_VALUE);
+    let marked = mark_spaces(&value, &UNUSUAL_VALUE_SPACES);
     match value.len() {
         0 => html! { span.dim { "–" } },
         1..=UNFOLDED_BYTES_MAX => marked,
@@ -53,18 +53,18 @@ fn mark_spaces(text: &str, odd_spaces: &Regex) -> Html {
     }
 }
 
-/// `maud` lends no view of the HTML, so this is a copy.
-fn source(markup: &Html) -> String {
+/// The markup as a string. It is copied, because `maud` offers no way to borrow it.
+fn html_string(markup: &Html) -> String {
     markup.clone().into_string()
 }
 
 pub(super) fn is_empty(markup: &Html) -> bool {
-    source(markup).is_empty()
+    html_string(markup).is_empty()
 }
 
 /// Whether `cell` has only the dash of an empty value.
 pub(super) fn is_blank(cell: &Html) -> bool {
-    source(cell) == source(&text(""))
+    html_string(cell) == html_string(&text(""))
 }
 
 pub(super) fn optional(value: Option<impl ToHtml>) -> Html {
@@ -80,7 +80,7 @@ pub(super) fn state(severity: Severity, label: impl ToHtml) -> Html {
 /// stale, that is only the last known state.
 pub(super) fn healthy_state(page: &Page<'_>, label: &'static str) -> Html {
     html! {
-        (state(page.fine(), page.healthy_label(label)))
+        (state(page.healthy_severity(), page.healthy_label(label)))
         @if page.is_stale() { span.dim { ", was " (label) } }
     }
 }
@@ -107,10 +107,10 @@ pub(super) fn prose(sentence: &str) -> Html {
     html! {
         @if sentence.matches('`').count().is_multiple_of(2) {
             @for (at, part) in sentence.split('`').enumerate() {
-                @let part = mark_spaces(part, &ODD_SPACES);
+                @let part = mark_spaces(part, &UNUSUAL_SPACES);
                 @if at % 2 == 1 { code { (part) } } @else { (part) }
             }
-        } @else { (mark_spaces(sentence, &ODD_SPACES)) }
+        } @else { (mark_spaces(sentence, &UNUSUAL_SPACES)) }
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) fn term(query: &Query) -> Term {
 pub(super) fn results(page: &Page<'_>) -> Html {
     let tables = [
         topics::list,
-        partitions::named,
+        partitions::search_by_name,
         |page: &Page<'_>, _| deleted::list(page),
         nodes::brokers,
         nodes::quorum,
@@ -38,7 +38,7 @@ pub(super) fn results(page: &Page<'_>) -> Html {
         @if words::is_empty(&found) {
             p.empty {
                 "Nothing matches “" (words::text(page.search())) "”. Deleted topics are known only "
-                "from the history. " (changes::start(page, &Filter::ALL))
+                "from the history. " (changes::coverage_note(page, &Filter::ALL))
             }
         }
     }

@@ -17,7 +17,7 @@ use crate::inspection::history::change::config_time;
 pub(crate) const SEPARATOR: char = '\t';
 /// A term finds an id from this length on. A shorter one would occur in many ids by chance.
 const ID_CHARS_MIN: usize = 8;
-/// A word of several finds a part of a value from this length on.
+/// In a search term of several words, a word needs this length to match a part of a value.
 const PARTIAL_WORD_CHARS_MIN: usize = 3;
 /// The values of most rows fit into this many bytes.
 const USUAL_ROW_BYTES: usize = 256;
@@ -25,7 +25,7 @@ const USUAL_ROW_BYTES: usize = 256;
 /// How well a row matches. The best comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    /// Kafka's names can differ in their letter case alone.
+    /// The name equals the term, including its letter case: Kafka's names are case-sensitive.
     NameAsTyped,
     Name,
     StartOfName,
@@ -49,7 +49,7 @@ pub(crate) struct Term {
 
 /// A form that is the same for all letter cases of a text. One conversion is not enough: `ß` has
 /// the upper case `SS`, but `ẞ` is upper case already.
-fn fold(text: &str) -> String {
+fn fold_case(text: &str) -> String {
     text.to_lowercase().to_uppercase()
 }
 
@@ -67,7 +67,7 @@ fn pattern_of(word: &str) -> String {
 impl Term {
     pub(super) fn new(typed: &str) -> Self {
         let typed = typed.trim().to_owned();
-        let folded = fold(&typed);
+        let folded = fold_case(&typed);
 
         // A copied cell can have spaces of its own.
         let has_cells = folded.contains(SEPARATOR);
@@ -93,7 +93,7 @@ impl Term {
     }
 
     pub(crate) fn starts_with(&self, prefix: &str) -> bool {
-        self.folded.starts_with(&fold(prefix))
+        self.folded.starts_with(&fold_case(prefix))
     }
 
     /// How well the row matches whose values `describe` adds; `None` if it does not. Without a
@@ -160,7 +160,7 @@ impl Values<'_> {
     pub(crate) fn name(&mut self, name: impl Display) {
         let start = self.write(name);
         let is_as_typed = self.folded[start..] == self.term.typed;
-        self.fold_from(start);
+        self.fold_case_from(start);
 
         let name = &self.folded[start..];
         let term = self.term.folded.as_str();
@@ -179,7 +179,7 @@ impl Values<'_> {
         // Further values cannot improve the rank of a row whose name has matched.
         if self.rank == Rank::OtherValue {
             let start = self.write(value);
-            self.fold_from(start);
+            self.fold_case_from(start);
             self.folded.push(SEPARATOR);
         }
     }
@@ -220,13 +220,13 @@ impl Values<'_> {
         start
     }
 
-    fn fold_from(&mut self, start: usize) {
+    fn fold_case_from(&mut self, start: usize) {
         // A search can read millions of values. Nearly all are ASCII, which needs no copy.
         if self.folded[start..].is_ascii() {
             self.folded[start..].make_ascii_uppercase();
         } else {
             let value = self.folded.split_off(start);
-            self.folded += &fold(&value);
+            self.folded += &fold_case(&value);
         }
     }
 }
