@@ -14,7 +14,7 @@ fn reject_unknown(codes: [i8; 4]) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(super) fn check_created(request: &CreateAclsRequest) -> anyhow::Result<()> {
+pub(super) fn check_create_acls(request: &CreateAclsRequest) -> anyhow::Result<()> {
     request.creations.iter().try_for_each(|acl| {
         reject_unknown([
             acl.resource_type,
@@ -25,7 +25,7 @@ pub(super) fn check_created(request: &CreateAclsRequest) -> anyhow::Result<()> {
     })
 }
 
-pub(super) fn check_deleted(request: &DeleteAclsRequest) -> anyhow::Result<()> {
+pub(super) fn check_delete_acls(request: &DeleteAclsRequest) -> anyhow::Result<()> {
     request.filters.iter().try_for_each(|filter| {
         reject_unknown([
             filter.resource_type_filter,
@@ -36,7 +36,7 @@ pub(super) fn check_deleted(request: &DeleteAclsRequest) -> anyhow::Result<()> {
     })
 }
 
-pub(super) fn check_described(request: &DescribeAclsRequest) -> anyhow::Result<()> {
+pub(super) fn check_describe_acls(request: &DescribeAclsRequest) -> anyhow::Result<()> {
     reject_unknown([
         request.resource_type_filter,
         request.pattern_type_filter,

@@ -16,7 +16,7 @@ use super::frame::API_VERSIONS_KEY;
 use super::raft::{requests, voters};
 use super::{acls, hosts, rejections, shapes};
 
-const ENVELOPE_KEY: i16 = 58;
+const ENVELOPE_API_KEY: i16 = 58;
 /// The most items of a request that are decoded. It is twice the controller's limit for one
 /// request, so that the controller can reject a slightly larger request item by item.
 const ITEMS_MAX: usize = 2 * controller::REQUEST_ITEMS_MAX;
@@ -133,7 +133,7 @@ impl Api {
     }
 
     pub(crate) const fn is_envelope(&self) -> bool {
-        self.key == ENVELOPE_KEY
+        self.key == ENVELOPE_API_KEY
     }
 }
 
@@ -238,18 +238,18 @@ pub(crate) static TABLE: &[Api] = &[
         .with_versions_of_kafka_3()
         .items_max(RECORD_ITEMS_MAX),
     api!(29 DescribeAcls 1-3 DESCRIBE_ACLS, DESCRIBE, |request: m::DescribeAclsRequest, _meta| {
-        acls::check_described(&request)?;
+        acls::check_describe_acls(&request)?;
         Ok(Call::Local(Local::DescribeAcls(request)))
     })
     .describing(),
     api!(30 CreateAcls 1-3 CREATE_ACLS, ALTER, |request: m::CreateAclsRequest, meta| {
-        acls::check_created(&request)?;
+        acls::check_create_acls(&request)?;
         Ok(Call::controller(controller::Request::CreateAcls(request), meta))
     })
     .forwardable()
     .with_versions_of_kafka_3(),
     api!(31 DeleteAcls 1-3 DELETE_ACLS, ALTER, |request: m::DeleteAclsRequest, meta| {
-        acls::check_deleted(&request)?;
+        acls::check_delete_acls(&request)?;
         Ok(Call::controller(controller::Request::DeleteAcls(request), meta))
     })
     .forwardable()

@@ -7,7 +7,7 @@ use kraftd_core::records::wire::Reader;
 use kraftd_core::types::log_end::{BatchSpan, FoundBatch, NoLogEnd, QueriedPartition};
 use kraftd_core::types::{ErrorCode, Uuid};
 
-use super::log_ends::NO_SESSION;
+use super::log_ends::SESSIONLESS_EPOCH;
 
 /// Kafka's id for a replica that moves between two disks of a broker. It is the only id with which
 /// a Fetch needs no leader, and reads above the high watermark.
@@ -34,7 +34,7 @@ pub(crate) fn request(partition: &QueriedPartition, offset: i64) -> FetchRequest
     FetchRequest::default()
         .with_replica_state(ReplicaState::default().with_replica_id(FUTURE_REPLICA))
         .with_max_bytes(1)
-        .with_session_epoch(NO_SESSION)
+        .with_session_epoch(SESSIONLESS_EPOCH)
         .with_topics(vec![topic])
 }
 

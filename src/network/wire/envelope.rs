@@ -17,7 +17,7 @@ use super::frame::{HeaderStart, parse_header_rest};
 /// The only version of the principal's encoding.
 const PRINCIPAL_VERSION: i16 = 0;
 
-static PRINCIPAL: Shape = Shape {
+static PRINCIPAL_SHAPE: Shape = Shape {
     flexible_from: 0,
     fields: &[
         field("Type", Kind::Str),
@@ -46,12 +46,12 @@ pub(crate) struct Forwarded {
 }
 
 /// Decodes Kafka's default principal.
-fn principal(bytes: &Bytes) -> Result<Principal, ShapeFault> {
+fn decode_principal(bytes: &Bytes) -> Result<Principal, ShapeFault> {
     let mut cursor = Cursor::new(bytes);
     if cursor.int16()? != PRINCIPAL_VERSION {
         return Err(ShapeFault::BadLength);
     }
-    let checked = PRINCIPAL.check(&bytes[cursor.position()..], PRINCIPAL_VERSION);
+    let checked = PRINCIPAL_SHAPE.check(&bytes[cursor.position()..], PRINCIPAL_VERSION);
     checked.map_err(|error| error.fault)?;
 
     Ok(Principal {
@@ -67,7 +67,7 @@ fn principal(bytes: &Bytes) -> Result<Principal, ShapeFault> {
 /// The error code of the envelope's response.
 pub(crate) fn open(envelope: EnvelopeRequest) -> Result<Forwarded, ErrorCode> {
     let encoded = envelope.request_principal;
-    let principal = encoded.and_then(|bytes| principal(&bytes).ok());
+    let principal = encoded.and_then(|bytes| decode_principal(&bytes).ok());
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let address = client_address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
 

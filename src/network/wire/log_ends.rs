@@ -12,12 +12,12 @@ use kraftd_core::types::log_end::{LogSize, NoLogEnd, QueriedPartition};
 
 /// The replica id for which followers answer too, and the high watermark is no limit.
 const DEBUGGING_REPLICA: BrokerId = BrokerId(-2);
-const CONSUMER: BrokerId = BrokerId(-1);
+const CONSUMER_REPLICA: BrokerId = BrokerId(-1);
 /// The special timestamps of ListOffsets.
-const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
+const EARLIEST_TIMESTAMP: i64 = -2;
+const LATEST_TIMESTAMP: i64 = -1;
 /// The session epoch of a fetch that creates no session (KIP-227).
-pub(super) const NO_SESSION: i32 = -1;
+pub(super) const SESSIONLESS_EPOCH: i32 = -1;
 /// The offset of ListOffsets if a search by time finds no message.
 const NO_OFFSET: i64 = -1;
 
@@ -50,9 +50,9 @@ pub enum Edge {
 
 pub(crate) fn list_offsets(batch: &[QueriedPartition], edge: Edge) -> m::ListOffsetsRequest {
     let (replica, timestamp) = match edge {
-        Edge::Start => (DEBUGGING_REPLICA, EARLIEST),
-        Edge::End => (DEBUGGING_REPLICA, LATEST),
-        Edge::HighWatermark | Edge::Stable => (CONSUMER, LATEST),
+        Edge::Start => (DEBUGGING_REPLICA, EARLIEST_TIMESTAMP),
+        Edge::End => (DEBUGGING_REPLICA, LATEST_TIMESTAMP),
+        Edge::HighWatermark | Edge::Stable => (CONSUMER_REPLICA, LATEST_TIMESTAMP),
     };
 
     let times = Vec::from_iter(batch.iter().map(|partition| (partition, timestamp)));
@@ -105,7 +105,7 @@ pub(crate) fn listed<'a>(
                 epoch: (listed.leader_epoch >= 0).then_some(listed.leader_epoch),
             })),
             ErrorCode::None if listed.offset == NO_OFFSET => Ok(None),
-            code => Err(reason(code)),
+            code => Err(unavailable_reason(code)),
         }
     };
     batch.map(read).collect()
@@ -169,7 +169,7 @@ pub(crate) fn fetch(epochs: &[(&QueriedPartition, i32)]) -> m::FetchRequest {
 
     m::FetchRequest::default()
         .with_max_bytes(0)
-        .with_session_epoch(NO_SESSION)
+        .with_session_epoch(SESSIONLESS_EPOCH)
         .with_topics(topics.collect())
 }
 
@@ -204,13 +204,13 @@ pub(crate) fn epoch_ends(
                 watermark: data.high_watermark,
             })),
             ErrorCode::OffsetOutOfRange => Ok(None),
-            code => Err(reason(code)),
+            code => Err(unavailable_reason(code)),
         }
     };
     epochs.iter().map(read).collect()
 }
 
-const fn reason(code: ErrorCode) -> NoLogEnd {
+const fn unavailable_reason(code: ErrorCode) -> NoLogEnd {
     match code {
         ErrorCode::TopicAuthorizationFailed => NoLogEnd::Denied,
         _ => NoLogEnd::Unavailable,

@@ -18,7 +18,7 @@ use super::api_table::Api;
 use super::check::CheckedBody;
 
 /// The only pattern type before KIP-290. A filter of version 0 must not match prefixed ACLs either.
-const LITERAL: u8 = 3;
+const LITERAL_PATTERN_TYPE: u8 = 3;
 
 const INT8_BYTES: usize = 1;
 const INT16_BYTES: usize = 2;
@@ -34,7 +34,7 @@ pub(crate) fn upgrade_request(
         return Ok(body);
     }
 
-    let mut copier = Copier::new(body.into_bytes());
+    let mut copier = FieldCopier::new(body.into_bytes());
     match ApiKey::try_from(api.key) {
         Ok(ApiKey::CreateTopics) if version == 0 => {
             copier.copy_rest();
@@ -45,7 +45,7 @@ pub(crate) fn upgrade_request(
         Ok(ApiKey::CreateAcls | ApiKey::DeleteAcls) => {
             for _ in 0..copier.copy_count()? {
                 copier.copy_acl_resource()?;
-                copier.output.put_u8(LITERAL);
+                copier.output.put_u8(LITERAL_PATTERN_TYPE);
                 copier.copy_acl_entry()?;
             }
         }
@@ -59,7 +59,7 @@ pub(crate) fn upgrade_request(
 
 /// The body of a response in an old `version`, from the body in the library's oldest version.
 pub(crate) fn downgrade_response(api: &Api, version: i16, body: Bytes) -> anyhow::Result<BytesMut> {
-    let mut copier = Copier::new(body);
+    let mut copier = FieldCopier::new(body);
 
     match ApiKey::try_from(api.key) {
         Ok(ApiKey::CreateTopics) if version == 0 => {
@@ -95,12 +95,12 @@ pub(crate) fn downgrade_response(api: &Api, version: i16, body: Bytes) -> anyhow
 }
 
 /// Copies a message field by field.
-struct Copier {
+struct FieldCopier {
     input: Bytes,
     output: BytesMut,
 }
 
-impl Copier {
+impl FieldCopier {
     fn new(input: Bytes) -> Self {
         let output = BytesMut::with_capacity(input.len());
         Self { input, output }

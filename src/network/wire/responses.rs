@@ -14,7 +14,7 @@ use super::raft::responses as raft;
 use super::raft::voters;
 
 /// A response to a fetch, with its body.
-struct Encoded {
+struct CachedFetchResponse {
     response: FetchResponse,
     version: i16,
     body: Vec<u8>,
@@ -23,7 +23,8 @@ struct Encoded {
 thread_local! {
     /// The last two encoded fetch responses. A commit sends the same response to all brokers, and
     /// during an upgrade they use two versions. Large records are never part of an encoding.
-    static FETCHED: RefCell<[Option<Encoded>; 2]> = const { RefCell::new([None, None]) };
+    static FETCH_RESPONSE_CACHE: RefCell<[Option<CachedFetchResponse>; 2]> =
+        const { RefCell::new([None, None]) };
 }
 
 /// Appends the body of a response. Errors are bugs: the response does not fit the version.
@@ -87,7 +88,7 @@ fn encode_fetch(
     version: i16,
     out: &mut BytesMut,
 ) -> anyhow::Result<()> {
-    FETCHED.with_borrow_mut(|newest_first| {
+    FETCH_RESPONSE_CACHE.with_borrow_mut(|newest_first| {
         let mut known = newest_first.iter().flatten();
         if let Some(same) = known.find(|old| old.version == version && old.response == response) {
             out.extend_from_slice(&same.body);
@@ -100,7 +101,7 @@ fn encode_fetch(
         // The records may be a part of a much larger buffer, which the cache must not keep alive.
         response.records = response.records.to_vec().into();
         newest_first.swap(0, 1);
-        newest_first[0] = Some(Encoded {
+        newest_first[0] = Some(CachedFetchResponse {
             response,
             version,
             body: out[start..].to_vec(),

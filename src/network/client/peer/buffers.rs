@@ -9,17 +9,17 @@ use super::protocol;
 use crate::wire::frame::LENGTH_BYTES;
 
 /// How much the read buffer grows at a time for a long frame.
-const GROW_BYTES: usize = 256 * 1024;
+const BUFFER_GROWTH_BYTES: usize = 256 * 1024;
 /// The size of the read buffer of an idle connection.
 const READ_BYTES_MIN: usize = 4 * 1024;
 /// Frames up to this size are copied out of the read buffer. Otherwise a small part of a frame that
 /// is kept would keep the whole buffer.
-const COPIED_BYTES_MAX: usize = 16 * 1024;
+const COPIED_FRAME_BYTES_MAX: usize = 16 * 1024;
 
 /// Takes the frame at the start of `buffer`.
 pub(super) fn take_frame(buffer: &mut BytesMut, length: usize) -> Bytes {
     buffer.advance(LENGTH_BYTES);
-    if length <= COPIED_BYTES_MAX {
+    if length <= COPIED_FRAME_BYTES_MAX {
         let frame = Bytes::copy_from_slice(&buffer[..length]);
         buffer.advance(length);
         return frame;
@@ -37,7 +37,7 @@ pub(super) fn reserve(buffer: &mut BytesMut) {
         Ok(Some(length)) => (LENGTH_BYTES + length).saturating_sub(buffer.len()),
         Ok(None) | Err(_) => 0,
     };
-    buffer.reserve(wanted.clamp(READ_BYTES_MIN, GROW_BYTES));
+    buffer.reserve(wanted.clamp(READ_BYTES_MIN, BUFFER_GROWTH_BYTES));
 }
 
 /// Writes a part of `out` and flushes it. If this is cancelled, `is_unflushed` tells whether a TLS

@@ -16,13 +16,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
 use super::buffers::{reserve, take_frame};
-use super::dial::{self, Ready};
-use super::errors::{PeerError, garbage, late, unserved};
+use super::dial::{self, ReadyStream};
+use super::errors::{PeerError, garbage, response_timeout, unresponsive_port};
 use super::login;
 use super::protocol::{self, Protocol};
 use super::resolver::{self, Resolver};
 use super::shared::{Outgoing, PeerSettings};
-use super::steps::Steps;
+use super::steps::StepTimeout;
 use crate::wire::check::Shape;
 use crate::wire::frame::LENGTH_BYTES;
 use crate::wire::raft::client_requests::{self as apis, Api};
@@ -34,7 +34,7 @@ use kraftd_security::transport::{Expiry, Stream};
 /// unusable. It does not re-authenticate.
 pub struct Connection {
     stream: Stream,
-    /// When a connector that takes the stream has to log in again.
+    /// When the SASL session must be renewed, if a connector takes over the stream.
     renew_at: Option<Instant>,
     protocol: Protocol,
     buffer: BytesMut,
@@ -44,7 +44,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects, logs in and agrees on versions. Each step, and each request, may take
+    /// Connects, authenticates and negotiates API versions. Each step, and each request, may take
     /// [`PeerSettings::request_timeout`].
     ///
     /// # Errors
@@ -77,8 +77,8 @@ impl Connection {
         let addresses = addresses.map_err(|error| error.at(CallStep::Name))?;
 
         let outgoing = &settings.outgoing.current();
-        let opened = dial::open((to.0, &addresses), outgoing, Steps::of(timeout));
-        let Ready { stream, renew_at } = opened.await?;
+        let opened = dial::open((to.0, &addresses), outgoing, StepTimeout::of(timeout));
+        let ReadyStream { stream, renew_at } = opened.await?;
 
         let deadline = Instant::now() + timeout;
         let mut connection = Self::over(stream, client_id, timeout, deadline);
@@ -106,7 +106,7 @@ impl Connection {
         }
     }
 
-    /// Makes the timeout end only a response of which no more bytes arrive.
+    /// Lets a response take longer than the timeout, as long as its bytes keep arriving.
     #[must_use]
     pub const fn allowing_slow_responses(mut self) -> Self {
         self.allows_slow_responses = true;
@@ -123,7 +123,7 @@ impl Connection {
     pub(super) async fn agree_on_versions(&mut self, deadline: Instant) -> Result<(), PeerError> {
         while !self.protocol.is_open() {
             let exchanged = timeout_at(deadline, self.exchange()).await;
-            let frame = exchanged.map_err(|_| unserved())??;
+            let frame = exchanged.map_err(|_| unresponsive_port())??;
             self.protocol.receive(frame)?;
         }
         Ok(())
@@ -162,7 +162,7 @@ impl Connection {
         has_session && matches!(peeked, Err(Errno::WOULDBLOCK))
     }
 
-    /// The bytes that were received and are no response.
+    /// The received bytes that have not been parsed as a response.
     pub(super) fn unread(&self) -> &[u8] {
         &self.buffer
     }
@@ -175,8 +175,8 @@ impl Connection {
         login::mechanisms(&mut self.stream, own.login.as_deref()).await
     }
 
-    pub(super) fn into_ready(self) -> Ready {
-        Ready {
+    pub(super) fn into_ready(self) -> ReadyStream {
+        ReadyStream {
             stream: self.stream,
             renew_at: self.renew_at,
         }
@@ -227,7 +227,7 @@ impl Connection {
             match tokio::time::timeout(self.timeout, self.exchange()).await {
                 Ok(frame) => return Ok(self.protocol.receive_body(frame?)?),
                 Err(_) if self.allows_slow_responses && self.buffer.len() > received => {}
-                Err(_) => return Err(late()),
+                Err(_) => return Err(response_timeout()),
             }
         }
     }
@@ -242,7 +242,7 @@ impl Connection {
         kept_bytes: usize,
     ) -> Result<Bytes, PeerError> {
         let deadline = self.enqueue(api, |version, out| apis::put(request, version, out))?;
-        let start = in_time(deadline, async {
+        let start = with_deadline(deadline, async {
             self.write_pending().await?;
             let length = self.stream.read_u32().await?;
 
@@ -302,10 +302,10 @@ impl Connection {
     }
 }
 
-pub(super) async fn in_time<T>(
+pub(super) async fn with_deadline<T>(
     deadline: Instant,
     work: impl Future<Output = Result<T, PeerError>>,
 ) -> Result<T, PeerError> {
     let result = timeout_at(deadline, work).await;
-    result.unwrap_or_else(|_| Err(late()))
+    result.unwrap_or_else(|_| Err(response_timeout()))
 }

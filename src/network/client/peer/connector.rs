@@ -1,7 +1,7 @@
 //! The connection to one other node, and the task that keeps it.
 //!
 //! The task runs while there are requests, or while a connection is open or to be kept open. The
-//! core and the task share [`Demand`], under a lock that is never held while waiting.
+//! core and the task share [`ConnectorState`], under a lock that is never held while waiting.
 
 use std::convert::Infallible;
 use std::io;
@@ -19,39 +19,39 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::buffers::{reserve, take_frame, write};
-use super::demand::{Address, Demand, Queued, address};
-use super::dial::{self, Ready};
-use super::errors::{PeerError, late, unserved};
-use super::login::log_in;
-use super::protocol::{self, Protocol, Received};
-use super::shared::Shared;
+use super::demand::{Address, ConnectorState, QueuedRequest, address};
+use super::dial::{self, ReadyStream};
+use super::errors::{PeerError, response_timeout, unresponsive_port};
+use super::login::authenticate;
+use super::protocol::{self, Protocol, ReceivedFrame};
+use super::shared::PeerContext;
 use super::status::PeerStatus;
-use super::steps::Steps;
+use super::steps::StepTimeout;
 use super::{connection, detour};
 use crate::lock;
 use crate::wire::frame::LENGTH_BYTES;
 use kraftd_config::HostPort;
 
 /// The most requests to one node that may wait to be sent or answered.
-pub(super) const WAITING_MAX: usize = 8;
-/// The pause before a connection to be kept open is retried: at first, and after many failures.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+pub(super) const PENDING_REQUESTS_MAX: usize = 8;
+/// The initial and the maximum backoff before a connection that must stay open is reopened.
+const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(50);
+const RECONNECT_BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// One bootstrap address can stand for all controllers, as a Kubernetes service does. A connection
 /// stays with the controller that it has reached, which may never learn of a leader, and can even
 /// be this node. So the connection is replaced if it has not served a fetch for this time. That is
 /// longer than a usual election, after which the same controller would name the leader.
-const BOOTSTRAP_FRUITLESS_MAX: Duration = Duration::from_secs(2);
+const BOOTSTRAP_FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// A probe gets this many request timeouts, so that a slow link does not count as a broken one.
-const PROBE_TIMEOUTS: u32 = 4;
+const PROBE_TIMEOUT_FACTOR: u32 = 4;
 /// TCP keepalive pauses while a probe is unacknowledged, so a probe must not take longer to fail.
-const PROBE_WAIT_MAX: Duration = Duration::from_secs(8);
+const PROBE_TIMEOUT_MAX: Duration = Duration::from_secs(8);
 
 /// The connection to one other node.
 pub(super) struct Connector {
     name: PeerName,
-    shared: Arc<Shared>,
-    demand: Mutex<Demand>,
+    shared: Arc<PeerContext>,
+    demand: Mutex<ConnectorState>,
     changed: Notify,
     status: Mutex<PeerStatus>,
     last_response: Mutex<Option<Instant>>,
@@ -60,22 +60,22 @@ pub(super) struct Connector {
 }
 
 /// Why a connection ended, or was not made.
-enum End {
-    /// The core hung up.
+enum CloseReason {
+    /// The core has asked to close the connection.
     HungUp,
     /// No request needs it, or requests need another address.
     Unneeded,
     Failed(PeerError),
 }
 
-impl<E: Into<PeerError>> From<E> for End {
+impl<E: Into<PeerError>> From<E> for CloseReason {
     fn from(error: E) -> Self {
         Self::Failed(error.into())
     }
 }
 
 impl Connector {
-    pub(super) fn new(name: PeerName, shared: Arc<Shared>) -> Self {
+    pub(super) fn new(name: PeerName, shared: Arc<PeerContext>) -> Self {
         Self {
             name,
             shared,
@@ -87,7 +87,7 @@ impl Connector {
         }
     }
 
-    /// Queues a request. False when too many wait.
+    /// Queues a request. Returns false if too many requests to this node are pending.
     pub(super) fn send(
         self: &Arc<Self>,
         runtime: &Handle,
@@ -96,11 +96,11 @@ impl Connector {
         request: PeerRequest,
     ) -> bool {
         let mut demand = lock(&self.demand);
-        if demand.queue.len() + demand.sent >= WAITING_MAX {
+        if demand.queue.len() + demand.sent >= PENDING_REQUESTS_MAX {
             return false;
         }
 
-        demand.queue.push_back(Queued {
+        demand.queue.push_back(QueuedRequest {
             call,
             to: address(to),
             request,
@@ -131,7 +131,7 @@ impl Connector {
     }
 
     /// Wakes the task, or starts it if necessary.
-    fn wake(self: &Arc<Self>, runtime: &Handle, demand: &mut Demand) {
+    fn wake(self: &Arc<Self>, runtime: &Handle, demand: &mut ConnectorState) {
         let is_needed = demand.keep_open.is_some() || !demand.queue.is_empty();
         // A task that panicked has not cleared `task`.
         let has_ended = demand.task.as_ref().is_none_or(AbortHandle::is_finished);
@@ -175,8 +175,8 @@ impl Connector {
         self.notify(Event::Answered { call, outcome });
     }
 
-    /// The connection is one step further, so the timeouts of the waiting requests restart.
-    fn connecting(&self) {
+    /// Restarts the timeouts of the queued requests, after a step of connecting has succeeded.
+    fn restart_timeouts(&self) {
         let deadline = Instant::now() + self.shared.settings.request_timeout;
         for queued in &mut lock(&self.demand).queue {
             queued.deadline = deadline;
@@ -186,20 +186,20 @@ impl Connector {
 
     /// Opens one connection after the other while one is needed.
     async fn run(self: Arc<Self>) {
-        let mut pause = PAUSE_MIN;
+        let mut pause = RECONNECT_BACKOFF_MIN;
         while let Some(mut connection) = self.next_connection() {
             let began = Instant::now();
             let end = connection.run().await;
-            let is_unneeded = matches!(end, End::Unneeded);
-            // Connections that close at once keep the long pause.
-            if is_unneeded || (connection.was_open() && began.elapsed() > PAUSE_MAX) {
-                pause = PAUSE_MIN;
+            let is_unneeded = matches!(end, CloseReason::Unneeded);
+            // The backoff is not reset after a connection that failed right after it was opened.
+            if is_unneeded || (connection.was_open() && began.elapsed() > RECONNECT_BACKOFF_MAX) {
+                pause = RECONNECT_BACKOFF_MIN;
             }
 
             self.report_end(&mut connection, end);
             if !is_unneeded {
-                self.rest(&connection.target, pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                self.back_off(&connection.target, pause).await;
+                pause = (pause * 2).min(RECONNECT_BACKOFF_MAX);
             }
         }
     }
@@ -222,7 +222,7 @@ impl Connector {
     }
 
     /// Waits before the same address is tried again without a request.
-    async fn rest(&self, target: &Address, pause: Duration) {
+    async fn back_off(&self, target: &Address, pause: Duration) {
         let end = Instant::now() + pause;
         let is_idle = || {
             let demand = lock(&self.demand);
@@ -237,18 +237,18 @@ impl Connector {
     }
 
     /// Reports the end of a connection to the core and in the log.
-    fn report_end(&self, connection: &mut Connection<'_>, end: End) {
+    fn report_end(&self, connection: &mut Connection<'_>, end: CloseReason) {
         let protocol = connection.protocol.as_mut();
         let mut calls = protocol.map(Protocol::take_calls).unwrap_or_default();
         let was_open = connection.was_open();
         let (fault, is_failure) = match end {
-            End::HungUp => return self.set_closed("closed after a timeout"),
-            End::Unneeded => {
+            CloseReason::HungUp => return self.set_closed("closed after a timeout"),
+            CloseReason::Unneeded => {
                 // This node has closed the connection, which is no failure of the other one.
                 lock(&self.status).connected = None;
                 (CallFault::Closed, false)
             }
-            End::Failed(PeerError { fault, text, .. }) => {
+            CloseReason::Failed(PeerError { fault, text, .. }) => {
                 self.log_failure(&connection.target, &text, was_open);
                 (fault, true)
             }
@@ -263,7 +263,7 @@ impl Connector {
         let sent_count = calls.len();
         if is_failure && !was_open {
             // The connection never opened, so the queued requests to its address fail too.
-            let is_for_target = |queued: &Queued| queued.to == connection.target;
+            let is_for_target = |queued: &QueuedRequest| queued.to == connection.target;
             let failed = demand.queue.iter().filter(|queued| is_for_target(queued));
             calls.extend(failed.map(|queued| queued.call));
             demand.queue.retain(|queued| !is_for_target(queued));
@@ -313,19 +313,19 @@ impl Connector {
 struct Connection<'a> {
     connector: &'a Connector,
     target: Address,
-    /// [`Demand::hangups`] and [`Demand::keep_changes`] at its start.
+    /// [`ConnectorState::hangups`] and [`ConnectorState::keep_changes`] at its start.
     hangups: u64,
     keep_changes: u64,
     protocol: Option<Protocol>,
 }
 
 impl Connection<'_> {
-    async fn run(&mut self) -> End {
+    async fn run(&mut self) -> CloseReason {
         let settings = &self.connector.shared.settings;
         let mut ready = tokio::select! {
             connected = self.connect() => match connected {
                 Ok(ready) => ready,
-                Err(error) => return End::Failed(error),
+                Err(error) => return CloseReason::Failed(error),
             },
             end = self.cancelled() => return end,
         };
@@ -335,7 +335,7 @@ impl Connection<'_> {
         let Err(end) = self.exchange(&mut ready, &mut protocol).await;
         self.protocol = Some(protocol);
 
-        if let End::HungUp | End::Failed(_) = end {
+        if let CloseReason::HungUp | CloseReason::Failed(_) = end {
             // A reset discards the unsent requests, whose answers the core no longer expects.
             let _ = ready.stream.tcp().set_zero_linger();
         }
@@ -346,7 +346,7 @@ impl Connection<'_> {
         self.protocol.as_ref().is_some_and(Protocol::is_open)
     }
 
-    async fn connect(&self) -> Result<Ready, PeerError> {
+    async fn connect(&self) -> Result<ReadyStream, PeerError> {
         let Connector { shared, status, .. } = self.connector;
         let (host, port) = self.target.clone();
         {
@@ -360,7 +360,7 @@ impl Connection<'_> {
             PeerName::Node(id) => {
                 let to = HostPort { host, port };
                 let convert = connection::Connection::into_ready;
-                detour::connect(&shared.settings, (id, &to), direct, convert).await?
+                detour::connect_to_leader(&shared.settings, (id, &to), direct, convert).await?
             }
             _ => direct.await?,
         };
@@ -368,11 +368,11 @@ impl Connection<'_> {
         Ok(ready)
     }
 
-    /// Resolves the host, connects and logs in.
-    async fn connect_directly(&self) -> Result<Ready, PeerError> {
+    /// Resolves the host, connects and authenticates.
+    async fn connect_directly(&self) -> Result<ReadyStream, PeerError> {
         let Connector { shared, status, .. } = self.connector;
         let (host, port) = &self.target;
-        let progressed = || self.connector.connecting();
+        let progressed = || self.connector.restart_timeouts();
         let steps = self.steps(&progressed);
         let addresses = shared.resolver.addresses((host, *port), steps.limit);
         let addresses = addresses.await?;
@@ -381,39 +381,39 @@ impl Connection<'_> {
         dial::open((host, &addresses), &outgoing, steps).await
     }
 
-    fn steps<'a>(&self, progressed: &'a (dyn Fn() + Sync)) -> Steps<'a> {
+    fn steps<'a>(&self, progressed: &'a (dyn Fn() + Sync)) -> StepTimeout<'a> {
         let limit = self.connector.shared.settings.request_timeout;
-        Steps { limit, progressed }
+        StepTimeout { limit, progressed }
     }
 
     /// Waits until the core no longer wants the connection that is being made.
-    async fn cancelled(&self) -> End {
+    async fn cancelled(&self) -> CloseReason {
         loop {
             {
                 let demand = lock(&self.connector.demand);
                 if demand.hangups != self.hangups {
-                    return End::HungUp;
+                    return CloseReason::HungUp;
                 }
                 let wanted = demand.queue.front().map(|queued| &queued.to);
                 if wanted.or(demand.keep_open.as_ref()) != Some(&self.target) {
-                    return End::Unneeded;
+                    return CloseReason::Unneeded;
                 }
             }
             self.connector.changed.notified().await;
         }
     }
 
-    /// Whether a bootstrap server has served no fetch for [`BOOTSTRAP_FRUITLESS_MAX`].
-    fn is_fruitless(&self) -> bool {
+    /// Whether a bootstrap server has served no fetch for [`BOOTSTRAP_FETCH_TIMEOUT`].
+    fn is_bootstrap_stalled(&self) -> bool {
         let since = *lock(&self.connector.fruitless_since);
-        since.is_some_and(|since| since.elapsed() >= BOOTSTRAP_FRUITLESS_MAX)
+        since.is_some_and(|since| since.elapsed() >= BOOTSTRAP_FETCH_TIMEOUT)
     }
 
     /// Writes the queued requests to the protocol, once the other side's versions are known.
-    fn send_queued(&self, protocol: &mut Protocol) -> Result<(), End> {
+    fn send_queued(&self, protocol: &mut Protocol) -> Result<(), CloseReason> {
         let mut demand = lock(&self.connector.demand);
         if demand.hangups != self.hangups {
-            return Err(End::HungUp);
+            return Err(CloseReason::HungUp);
         }
 
         let is_other = |address: &Address| *address != self.target;
@@ -428,9 +428,9 @@ impl Connection<'_> {
         let is_replaced = !demand.queue.is_empty()
             && protocol.is_open()
             && protocol.waiting() == 0
-            && self.is_fruitless();
+            && self.is_bootstrap_stalled();
         if is_elsewhere || is_replaced {
-            return Err(End::Unneeded);
+            return Err(CloseReason::Unneeded);
         }
         if !protocol.is_open() {
             return Ok(());
@@ -454,9 +454,9 @@ impl Connection<'_> {
     /// Sends requests and receives responses until the connection ends.
     async fn exchange(
         &self,
-        ready: &mut Ready,
+        ready: &mut ReadyStream,
         protocol: &mut Protocol,
-    ) -> Result<Infallible, End> {
+    ) -> Result<Infallible, CloseReason> {
         let mut buffer = BytesMut::new();
         let mut last_used = Instant::now();
         let mut is_unflushed = false;
@@ -466,7 +466,7 @@ impl Connection<'_> {
             let is_login_due = ready.renew_at.is_some_and(|at| Instant::now() >= at);
             let is_idle = protocol.waiting() == 0 && buffer.is_empty() && protocol.out.is_empty();
             if is_login_due && is_idle {
-                self.log_in_again(ready).await?;
+                self.reauthenticate(ready).await?;
                 continue;
             }
             if !is_login_due {
@@ -494,13 +494,13 @@ impl Connection<'_> {
                     if has_output => written?,
                 () = sleep_until(until) => {
                     if !protocol.is_open() {
-                        return Err(End::Failed(unserved()));
+                        return Err(CloseReason::Failed(unresponsive_port()));
                     }
                     if protocol.waiting() > 0 {
-                        return Err(End::Failed(late()));
+                        return Err(CloseReason::Failed(response_timeout()));
                     }
                     if lock(&self.connector.demand).queue.is_empty() {
-                        return Err(End::Unneeded);
+                        return Err(CloseReason::Unneeded);
                     }
                 }
             }
@@ -524,20 +524,20 @@ impl Connection<'_> {
     /// When a probe that is sent now has failed. It never gets less time than a request.
     fn probe_deadline(&self) -> Instant {
         let request_timeout = self.connector.shared.settings.request_timeout;
-        let patience = PROBE_WAIT_MAX.min(request_timeout * PROBE_TIMEOUTS);
+        let patience = PROBE_TIMEOUT_MAX.min(request_timeout * PROBE_TIMEOUT_FACTOR);
         Instant::now() + patience.max(request_timeout)
     }
 
-    /// Logs in again before the session expires.
-    async fn log_in_again(&self, ready: &mut Ready) -> Result<(), End> {
+    /// Re-authenticates before the SASL session expires (KIP-368).
+    async fn reauthenticate(&self, ready: &mut ReadyStream) -> Result<(), CloseReason> {
         let settings = &self.connector.shared.settings;
         let Some(login) = &settings.outgoing.current().login else {
             ready.renew_at = None;
             return Ok(());
         };
-        let progressed = || self.connector.connecting();
+        let progressed = || self.connector.restart_timeouts();
         let steps = self.steps(&progressed);
-        ready.renew_at = log_in(&mut ready.stream, login, &self.target.0, steps).await?;
+        ready.renew_at = authenticate(&mut ready.stream, login, &self.target.0, steps).await?;
         Ok(())
     }
 
@@ -562,7 +562,7 @@ impl Connection<'_> {
         read_bytes: usize,
         buffer: &mut BytesMut,
         protocol: &mut Protocol,
-    ) -> Result<(), End> {
+    ) -> Result<(), CloseReason> {
         if read_bytes == 0 {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
@@ -583,15 +583,15 @@ impl Connection<'_> {
         Ok(())
     }
 
-    fn handle(&self, received: Received) {
+    fn handle(&self, received: ReceivedFrame) {
         let connector = self.connector;
         *lock(&connector.last_response) = Some(Instant::now());
         match received {
-            Received::OtherVersion => connector.connecting(),
-            // The core hears only of a probe that fails.
-            Received::Probed => {}
-            Received::Open { pre_vote } => {
-                connector.connecting();
+            ReceivedFrame::OtherVersion => connector.restart_timeouts(),
+            // A successful probe is not reported to the core.
+            ReceivedFrame::Probed => {}
+            ReceivedFrame::Open { pre_vote } => {
+                connector.restart_timeouts();
                 lock(&connector.status).error = None;
                 lock(&connector.demand).is_lost = false;
                 let (host, port) = &self.target;
@@ -606,7 +606,7 @@ impl Connection<'_> {
                     connector.notify(Event::PeerFound { peer, pre_vote });
                 }
             }
-            Received::Response(call, answer) => {
+            ReceivedFrame::Response(call, answer) => {
                 let mut demand = lock(&connector.demand);
                 if demand.hangups == self.hangups {
                     demand.sent = demand.sent.saturating_sub(1);

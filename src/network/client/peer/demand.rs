@@ -15,7 +15,7 @@ pub(super) fn address(peer: &Peer) -> Address {
 }
 
 /// A request that is not sent yet.
-pub(super) struct Queued {
+pub(super) struct QueuedRequest {
     pub(super) call: CallId,
     pub(super) to: Address,
     pub(super) request: PeerRequest,
@@ -24,8 +24,8 @@ pub(super) struct Queued {
 
 /// The core's pending requests and connection target for this node.
 #[derive(Default)]
-pub(super) struct Demand {
-    pub(super) queue: VecDeque<Queued>,
+pub(super) struct ConnectorState {
+    pub(super) queue: VecDeque<QueuedRequest>,
     /// Requests that the task has sent and that wait for responses.
     pub(super) sent: usize,
     /// Where to stay connected without requests, and how often the core changed that.

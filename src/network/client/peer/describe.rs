@@ -15,15 +15,15 @@ use kraftd_core::raft::{
 use kraftd_core::types::{Epoch, ErrorCode, NodeId};
 
 use super::connection::Connection;
-use super::errors::{PeerError, other_api};
+use super::errors::{PeerError, wrong_api_error};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::raft::client_responses::{self as responses};
 use crate::wire::shapes;
 use kraftd_config::HostPort;
 
 /// The EndpointType of brokers and of controllers (KIP-919).
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
+const BROKER_ENDPOINT_TYPE: i8 = 1;
+const CONTROLLER_ENDPOINT_TYPE: i8 = 2;
 /// ResourceType of the configuration of a node.
 const BROKER_RESOURCE: i8 = 4;
 
@@ -83,7 +83,7 @@ impl Connection {
     pub async fn describe_quorum(&mut self) -> Result<DescribeQuorumResponse, PeerError> {
         match self.request(Request::DescribeLocalStatus).await? {
             PeerAnswer::Raft(Response::DescribeQuorum(response)) => Ok(response),
-            _ => Err(other_api()),
+            _ => Err(wrong_api_error()),
         }
     }
 
@@ -97,7 +97,7 @@ impl Connection {
 
         match self.request(query).await {
             Ok(PeerAnswer::Raft(Response::Vote(response))) => Ok(response.local_status),
-            Ok(_) => Err(other_api()),
+            Ok(_) => Err(wrong_api_error()),
             // The query is a pre-vote, which Kafka 3.9 lacks.
             Err(error) if error.fault == CallFault::Unsupported => Ok(None),
             Err(error) => Err(error),
@@ -122,12 +122,13 @@ impl Connection {
     async fn fetch(&mut self, fetch: Request) -> Result<FetchResponse, PeerError> {
         match self.request(fetch).await? {
             PeerAnswer::Raft(Response::Fetch(response)) => Ok(response),
-            _ => Err(other_api()),
+            _ => Err(wrong_api_error()),
         }
     }
 
-    /// Whether the other side is `node`, and leads.
-    pub(super) async fn leads_as(&mut self, node: NodeId) -> Result<bool, PeerError> {
+    /// Checks that the other side is `node`, and the current leader. The first Fetch learns the
+    /// leader and its epoch; the second, in that epoch, succeeds only at the leader.
+    pub(super) async fn verify_leader(&mut self, node: NodeId) -> Result<bool, PeerError> {
         let hint = self.fetch_in(0).await?.hint;
         let is_named = hint.leader == Some(node);
         Ok(is_named && self.fetch_in(hint.epoch.0).await?.error == RaftError::None)
@@ -137,9 +138,9 @@ impl Connection {
     /// controllers. A broker lists the active brokers instead.
     pub async fn describe_cluster(&mut self) -> Result<Result<Cluster, ErrorCode>, PeerError> {
         let kind = if self.is_controller() {
-            CONTROLLERS
+            CONTROLLER_ENDPOINT_TYPE
         } else {
-            BROKERS
+            BROKER_ENDPOINT_TYPE
         };
         let request = m::DescribeClusterRequest::default().with_endpoint_type(kind);
         let shape = &shapes::DESCRIBE_CLUSTER_RESPONSE;
@@ -194,7 +195,7 @@ impl Connection {
                     .collect();
                 return Ok(Ok(Settings { node, values }));
             }
-            match result.error_message.as_deref().and_then(expected_id) {
+            match result.error_message.as_deref().and_then(parse_expected_broker_id) {
                 Some(expected) => node = expected,
                 None => return Ok(Err(ErrorCode::of(result.error_code))),
             }
@@ -203,7 +204,7 @@ impl Connection {
     }
 }
 
-fn expected_id(message: &str) -> Option<NodeId> {
+fn parse_expected_broker_id(message: &str) -> Option<NodeId> {
     let rest = message.strip_prefix("Unexpected broker id, expected ")?;
     rest.split(' ').next()?.parse().ok().map(NodeId)
 }

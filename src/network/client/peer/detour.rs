@@ -18,7 +18,7 @@ use kraftd_config::HostPort;
 ///
 /// `direct` starts only after half of the request timeout, or when no entrance works, because an
 /// advertised address such as `localhost:9093` can belong to another process on this machine.
-pub(super) async fn connect<T>(
+pub(super) async fn connect_to_leader<T>(
     settings: &PeerSettings,
     (node, advertised): (NodeId, &HostPort),
     direct: impl Future<Output = Result<T, PeerError>>,
@@ -55,7 +55,7 @@ async fn find_leader(settings: &PeerSettings, node: NodeId) -> Option<Connection
         let settings = settings.clone();
         attempts.spawn(async move {
             let mut connection = Connection::open(&settings, &entrance).await.ok()?;
-            let leads = connection.leads_as(node).await.ok()?;
+            let leads = connection.verify_leader(node).await.ok()?;
             leads.then_some((connection, entrance))
         });
     }
@@ -80,6 +80,6 @@ impl Connection {
         to: &HostPort,
     ) -> Result<Self, PeerError> {
         let direct = Self::open(settings, to);
-        connect(settings, (node, to), direct, std::convert::identity).await
+        connect_to_leader(settings, (node, to), direct, std::convert::identity).await
     }
 }

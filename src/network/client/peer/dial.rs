@@ -1,4 +1,5 @@
-//! Opens connections: tries all addresses of the host, then does the handshake and the login.
+//! Opens connections: tries all addresses of the host, then does the TLS handshake and the SASL
+//! authentication.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,22 +13,22 @@ use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
-use super::errors::{PeerError, fault_of, of_handshake};
-use super::login::log_in;
-use super::steps::Steps;
+use super::errors::{PeerError, fault_of, handshake_error};
+use super::login::authenticate;
+use super::steps::StepTimeout;
 use crate::client::Outgoing;
 use kraftd_security::transport::Stream;
 
 /// An idle connection fails after so many TCP keepalive probes without a response.
-const PROBES_MAX: u32 = 5;
-const PROBE_PAUSE: Duration = Duration::from_secs(2);
+const KEEPALIVE_PROBES_MAX: u32 = 5;
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
-static IS_ISOLATED: AtomicBool = AtomicBool::new(false);
+static CONNECTIONS_FORBIDDEN: AtomicBool = AtomicBool::new(false);
 
 /// Makes all further connections and port probes of this process to Kafka nodes fail. A restore
 /// drill starts without the address of any node, but a client can register one.
 pub fn forbid_connections() {
-    IS_ISOLATED.store(true, Relaxed);
+    CONNECTIONS_FORBIDDEN.store(true, Relaxed);
 }
 
 /// Tries the addresses in order, each for its share of the time.
@@ -35,7 +36,7 @@ pub(in crate::client) async fn connect(
     addresses: &[SocketAddr],
     deadline: Instant,
 ) -> Result<TcpStream, PeerError> {
-    if IS_ISOLATED.load(Relaxed) {
+    if CONNECTIONS_FORBIDDEN.load(Relaxed) {
         let text = "a restore drill connects to no other node".to_owned();
         return Err(PeerError::new(CallFault::Silent, text).at(CallStep::Connect));
     }
@@ -49,12 +50,12 @@ pub(in crate::client) async fn connect(
         let now = Instant::now();
         let share = now + deadline.saturating_duration_since(now) / left;
         match timeout_at(share, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) if is_itself(&stream) => {
+            Ok(Ok(stream)) if is_self_connected(&stream) => {
                 // Without a reset, the port would stay in use for a minute.
                 let _ = stream.set_zero_linger();
                 reasons.push("connection refused".to_owned());
             }
-            Ok(Ok(stream)) => match configure(&stream) {
+            Ok(Ok(stream)) => match set_socket_options(&stream) {
                 Ok(()) => return Ok(stream),
                 Err(error) => reasons.push(error.to_string()),
             },
@@ -87,18 +88,18 @@ pub(in crate::client) async fn connect(
 
 /// Enables TCP keepalive and TCP_NODELAY. Keepalive detects a failed link of an idle connection,
 /// and keeps a firewall from forgetting the connection.
-fn configure(stream: &TcpStream) -> io::Result<()> {
-    sockopt::set_tcp_keepidle(stream, PROBE_PAUSE)?;
-    sockopt::set_tcp_keepintvl(stream, PROBE_PAUSE)?;
-    sockopt::set_tcp_keepcnt(stream, PROBES_MAX)?;
+fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepcnt(stream, KEEPALIVE_PROBES_MAX)?;
     sockopt::set_socket_keepalive(stream, true)?;
     stream.set_nodelay(true)
 }
 
-/// A connection after its TLS handshake and login.
-pub(super) struct Ready {
+/// A connection after its TLS handshake and SASL authentication.
+pub(super) struct ReadyStream {
     pub(super) stream: Stream,
-    /// When to log in again.
+    /// When to re-authenticate; `None` if the SASL session does not expire.
     pub(super) renew_at: Option<Instant>,
 }
 
@@ -107,15 +108,15 @@ pub(super) struct Ready {
 pub(super) async fn open(
     (host, addresses): (&str, &[SocketAddr]),
     outgoing: &Outgoing,
-    steps: Steps<'_>,
-) -> Result<Ready, PeerError> {
+    steps: StepTimeout<'_>,
+) -> Result<ReadyStream, PeerError> {
     (steps.progressed)();
     let stream = connect(addresses, Instant::now() + steps.limit).await?;
     (steps.progressed)();
 
     let mut stream = match &outgoing.tls {
         Some(tls) => {
-            let failed = |error| of_handshake(&error, error.to_string());
+            let failed = |error| handshake_error(&error, error.to_string());
             let connected = async { tls.connect(stream, host).await.map_err(failed) };
             let result = steps.run_first(connected).await;
             result.map_err(|error| error.at(CallStep::Tls))?
@@ -125,17 +126,17 @@ pub(super) async fn open(
 
     let renew_at = match &outgoing.login {
         Some(login) => {
-            let result = log_in(&mut stream, login, host, steps).await;
+            let result = authenticate(&mut stream, login, host, steps).await;
             result.map_err(|error| error.at(CallStep::Login))?
         }
         None => None,
     };
-    Ok(Ready { stream, renew_at })
+    Ok(ReadyStream { stream, renew_at })
 }
 
 /// Whether a connection is connected to itself. That happens after many attempts to reach an unused
 /// local port in the range of ephemeral ports.
-fn is_itself(stream: &TcpStream) -> bool {
+fn is_self_connected(stream: &TcpStream) -> bool {
     match (stream.local_addr(), stream.peer_addr()) {
         (Ok(local), Ok(peer)) => local == peer,
         _ => false,
@@ -155,7 +156,7 @@ mod tests {
         let addresses = [listener.local_addr().unwrap()];
         let stream = connect(&addresses, deadline).await.ok().unwrap();
         assert!(sockopt::socket_keepalive(&stream).unwrap());
-        assert_eq!(sockopt::tcp_keepidle(&stream).unwrap(), PROBE_PAUSE);
+        assert_eq!(sockopt::tcp_keepidle(&stream).unwrap(), KEEPALIVE_INTERVAL);
     }
 
     #[tokio::test]
@@ -163,10 +164,10 @@ mod tests {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let own = socket.local_addr().unwrap();
-        assert!(is_itself(&socket.connect(own).await.unwrap()));
+        assert!(is_self_connected(&socket.connect(own).await.unwrap()));
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        assert!(!is_itself(&TcpStream::connect(address).await.unwrap()));
+        assert!(!is_self_connected(&TcpStream::connect(address).await.unwrap()));
     }
 }

@@ -15,17 +15,17 @@ use super::errors::{PeerError, garbage};
 use crate::wire::raft::client_requests as apis;
 use crate::wire::shapes;
 
-const UNCLEAN: i8 = 1;
+const UNCLEAN_ELECTION: i8 = 1;
 /// The timeout in the requests. Kafka's tools send the same one.
-const TIMEOUT_MS: i32 = 30_000;
+const REQUEST_TIMEOUT_MS: i32 = 30_000;
 
 /// A topic name and a partition index.
-type Name<'a> = (&'a str, i32);
+type TopicPartition<'a> = (&'a str, i32);
 /// The rejection of the request, or the error of each partition in the order of the request.
 pub type Changes = Result<Result<Vec<Option<ApiError>>, ErrorCode>, PeerError>;
 
 impl Connection {
-    pub async fn reassign(&mut self, targets: &[(Name<'_>, &[i32])]) -> Changes {
+    pub async fn reassign(&mut self, targets: &[(TopicPartition<'_>, &[i32])]) -> Changes {
         let partitions = targets.iter().map(|&((topic, index), ids)| {
             let replicas = ids.iter().copied().map(BrokerId).collect();
             let partition = ReassignablePartition::default().with_partition_index(index);
@@ -37,7 +37,7 @@ impl Connection {
                 .with_partitions(all)
         });
         let request = m::AlterPartitionReassignmentsRequest::default()
-            .with_timeout_ms(TIMEOUT_MS)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS)
             .with_topics(topics.collect());
 
         let response = self.call(apis::REASSIGN, &request, &shapes::REASSIGN_RESPONSE);
@@ -50,18 +50,18 @@ impl Connection {
             })
         });
         let names = targets.iter().map(|(name, _)| *name);
-        in_order(response.error_code, names, &results.collect())
+        results_in_request_order(response.error_code, names, &results.collect())
     }
 
-    pub async fn elect_unclean(&mut self, partitions: &[Name<'_>]) -> Changes {
+    pub async fn elect_unclean(&mut self, partitions: &[TopicPartition<'_>]) -> Changes {
         let topics = by_topic(partitions.iter().copied()).map(|(name, all)| {
             TopicPartitions::default()
                 .with_topic(name)
                 .with_partitions(all)
         });
         let request = m::ElectLeadersRequest::default()
-            .with_election_type(UNCLEAN)
-            .with_timeout_ms(TIMEOUT_MS)
+            .with_election_type(UNCLEAN_ELECTION)
+            .with_timeout_ms(REQUEST_TIMEOUT_MS)
             .with_topic_partitions(Some(topics.collect()));
 
         let shape = &shapes::ELECT_LEADERS_RESPONSE;
@@ -75,7 +75,7 @@ impl Connection {
             })
         });
         let names = partitions.iter().copied();
-        in_order(response.error_code, names, &results.collect())
+        results_in_request_order(response.error_code, names, &results.collect())
     }
 }
 
@@ -89,10 +89,10 @@ fn by_topic<'a, T>(
 }
 
 /// Puts the results of a response into the order of the request.
-fn in_order<'a>(
+fn results_in_request_order<'a>(
     code: i16,
-    names: impl Iterator<Item = Name<'a>>,
-    results: &BTreeMap<Name<'a>, (i16, Option<&str>)>,
+    names: impl Iterator<Item = TopicPartition<'a>>,
+    results: &BTreeMap<TopicPartition<'a>, (i16, Option<&str>)>,
 ) -> Changes {
     if code != 0 {
         return Ok(Err(ErrorCode::of(code)));

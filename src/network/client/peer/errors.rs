@@ -17,7 +17,7 @@ pub struct PeerError {
     pub fault: CallFault,
     /// The error message for the operator.
     pub text: String,
-    /// One side has refused the certificate or the login of the other.
+    /// One side has rejected the other's certificate or credentials.
     pub is_rejection: bool,
     /// Why TLS has ended the connection, if it has.
     pub tls_failure: Option<TlsFailure>,
@@ -98,7 +98,7 @@ impl From<io::Error> for PeerError {
     fn from(error: io::Error) -> Self {
         Self {
             fault: fault_of(&error),
-            ..of_handshake(&error, text_of(&error))
+            ..handshake_error(&error, text_of(&error))
         }
     }
 }
@@ -115,12 +115,12 @@ impl From<Garbage> for PeerError {
     }
 }
 
-pub(super) fn silent(text: impl Into<String>) -> PeerError {
+pub(super) fn transient_error(text: impl Into<String>) -> PeerError {
     PeerError::new(CallFault::Silent, text.into())
 }
 
-pub(super) fn late() -> PeerError {
-    silent("no response in time")
+pub(super) fn response_timeout() -> PeerError {
+    transient_error("no response in time")
 }
 
 /// The error for an invalid response.
@@ -128,35 +128,35 @@ pub(in crate::client) fn garbage(text: impl Into<String>) -> PeerError {
     PeerError::new(CallFault::Garbage, text.into())
 }
 
-pub(super) fn other_api() -> PeerError {
+pub(super) fn wrong_api_error() -> PeerError {
     garbage("the response belongs to another API")
 }
 
 /// The error for a port that accepts connections but does not respond. The kernel accepts
 /// connections also for a process that does not take them from its queue.
-pub(super) fn unserved() -> PeerError {
+pub(super) fn unresponsive_port() -> PeerError {
     let text = "the port accepts connections, but does not respond in time (the process is at its \
                 max.connections, is overloaded, or hangs)";
     PeerError {
         is_unserved: true,
-        ..silent(text)
+        ..transient_error(text)
     }
 }
 
 pub(super) fn rejected(text: String) -> PeerError {
     PeerError {
         is_rejection: true,
-        ..silent(text)
+        ..transient_error(text)
     }
 }
 
 /// Classifies an error of a TLS handshake or of authentication. It is never `Closed`, because the
 /// other process runs.
-pub(super) fn of_handshake(error: &io::Error, text: String) -> PeerError {
+pub(super) fn handshake_error(error: &io::Error, text: String) -> PeerError {
     PeerError {
         is_rejection: Tls::is_refusal(error),
         tls_failure: Tls::failure(error),
-        ..silent(text)
+        ..transient_error(text)
     }
 }
 

@@ -9,41 +9,41 @@ use kraftd_core::types::{ErrorCode, quote};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::Instant;
 
-use super::errors::{PeerError, of_handshake, rejected, silent, text_of};
+use super::errors::{PeerError, handshake_error, rejected, transient_error, text_of};
 use super::protocol::request_frame;
-use super::steps::Steps;
+use super::steps::StepTimeout;
 use crate::wire::check::{Cursor, ShapeFault};
 use crate::wire::raft::client_requests::put;
 use kraftd_security::auth::ClientLogin;
 use kraftd_security::transport::wall_clock;
 
 /// The version of SaslHandshake after which tokens are sent inside SaslAuthenticate.
-const HANDSHAKE_VERSION: i16 = 1;
+const SASL_HANDSHAKE_VERSION: i16 = 1;
 /// The first version of SaslAuthenticate with tagged fields.
 const AUTHENTICATE_VERSION: i16 = 2;
-/// The largest response: Java's limit for requests before a login.
-const ANSWER_BYTES_MAX: u32 = 512 * 1024;
+/// The largest response. It equals the Java controller's limit for requests before authentication.
+const RESPONSE_BYTES_MAX: u32 = 512 * 1024;
 /// The most rounds of a SASL exchange. No mechanism needs as many.
-const ROUNDS_MAX: usize = 16;
-/// When to log in again: after this share of the session, as Java's clients do at the earliest.
-const RENEW_PERCENT: u32 = 85;
+const SASL_ROUNDS_MAX: usize = 16;
+/// Re-authentication is due after this share of the session, as in Java's clients at the earliest.
+const REAUTH_PERCENT: u32 = 85;
 /// Re-authentication is delayed by a random share of the session below this, so that nodes do not
 /// re-authenticate at the same moment.
-const RENEW_SPREAD_PERCENT: u8 = 11;
+const REAUTH_JITTER_PERCENT: u8 = 11;
 
-/// Logs in on a new connection, or again before the session expires. Returns the time of the
-/// next login, if the session is limited. Errors contain no secrets.
-pub(super) async fn log_in(
+/// Authenticates a new connection, or re-authenticates before the session expires. Returns when to
+/// re-authenticate, if the session is limited. Errors contain no secrets.
+pub(super) async fn authenticate(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     login: &ClientLogin,
     host: &str,
-    steps: Steps<'_>,
+    steps: StepTimeout<'_>,
 ) -> Result<Option<Instant>, PeerError> {
     let mechanism = login.mechanism();
     let exchange = login.start(host, wall_clock());
-    let mut exchange = exchange.map_err(|error| silent(error.to_string()))?;
+    let mut exchange = exchange.map_err(|error| transient_error(error.to_string()))?;
 
-    let mut calls = Calls {
+    let mut calls = SaslChannel {
         stream,
         correlation: 0,
     };
@@ -66,24 +66,24 @@ pub(super) async fn log_in(
 
     let mut challenge = Bytes::new();
     let mut lifetime = 0;
-    for _ in 0..ROUNDS_MAX {
+    for _ in 0..SASL_ROUNDS_MAX {
         // Kerberos may wait for its server, and SCRAM computes as many rounds as the server
         // requests.
         let stepped = tokio::task::spawn_blocking(move || {
             let token = exchange.step(&challenge);
             (exchange, token)
         });
-        let stepped = async { stepped.await.map_err(|error| silent(error.to_string())) };
+        let stepped = async { stepped.await.map_err(|error| transient_error(error.to_string())) };
         let (back, token) = steps.run("SASL token", stepped).await?;
         exchange = back;
         let Some(token) = token.map_err(|error| rejected(error.to_string()))? else {
-            return Ok(renewal(lifetime));
+            return Ok(reauth_time(lifetime));
         };
 
         let request = SaslAuthenticateRequest::default().with_auth_bytes(token.into());
         let answer = calls.call(ApiKey::SaslAuthenticate, AUTHENTICATE_VERSION, &request);
         let answer = steps.run("SASL response", answer).await?;
-        let answer = authenticate_answer(&answer).map_err(malformed)?;
+        let answer = decode_authenticate(&answer).map_err(malformed_response)?;
         if answer.code != ErrorCode::None {
             let text = answer.message.unwrap_or_default();
             return Err(rejected(format!(
@@ -95,7 +95,7 @@ pub(super) async fn log_in(
         challenge = answer.token;
         lifetime = answer.lifetime_ms;
     }
-    Err(silent(format!(
+    Err(transient_error(format!(
         "authentication with {mechanism} takes too many steps"
     )))
 }
@@ -105,7 +105,7 @@ pub(super) async fn mechanisms(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     own: Option<&ClientLogin>,
 ) -> Result<Vec<String>, PeerError> {
-    let mut calls = Calls {
+    let mut calls = SaslChannel {
         stream,
         correlation: 0,
     };
@@ -116,30 +116,30 @@ pub(super) async fn mechanisms(
     Ok(calls.handshake(mechanism).await?.1)
 }
 
-fn malformed(fault: ShapeFault) -> PeerError {
+fn malformed_response(fault: ShapeFault) -> PeerError {
     let text = format!("the response to a SASL request is malformed: {fault}");
-    silent(text)
+    transient_error(text)
 }
 
 /// When to authenticate again; `None` for a session without a limit.
-fn renewal(lifetime_ms: i64) -> Option<Instant> {
+fn reauth_time(lifetime_ms: i64) -> Option<Instant> {
     let lifetime = u64::try_from(lifetime_ms).ok().filter(|ms| *ms > 0)?;
-    let spread = uuid::Uuid::new_v4().as_bytes()[0] % RENEW_SPREAD_PERCENT;
-    let delay = Duration::from_millis(lifetime) * (RENEW_PERCENT + u32::from(spread)) / 100;
+    let spread = uuid::Uuid::new_v4().as_bytes()[0] % REAUTH_JITTER_PERCENT;
+    let delay = Duration::from_millis(lifetime) * (REAUTH_PERCENT + u32::from(spread)) / 100;
     Instant::now().checked_add(delay)
 }
 
 /// Sends requests one at a time.
-struct Calls<'a, S> {
+struct SaslChannel<'a, S> {
     stream: &'a mut S,
     correlation: i32,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> SaslChannel<'_, S> {
     async fn handshake(&mut self, mechanism: &str) -> Result<(ErrorCode, Vec<String>), PeerError> {
         let request = SaslHandshakeRequest::default().with_mechanism(mechanism.to_owned().into());
-        let answer = self.call(ApiKey::SaslHandshake, HANDSHAKE_VERSION, &request);
-        handshake_answer(&answer.await?).map_err(malformed)
+        let answer = self.call(ApiKey::SaslHandshake, SASL_HANDSHAKE_VERSION, &request);
+        decode_handshake(&answer.await?).map_err(malformed_response)
     }
 
     /// Sends a request without a client id, and returns the body of the response.
@@ -149,23 +149,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         version: i16,
         request: &impl Encodable,
     ) -> Result<Bytes, PeerError> {
-        let closed = || silent("the other side closed the connection during authentication");
+        let closed = || transient_error("the other side closed the connection during authentication");
         let failed = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => closed(),
-            _ => of_handshake(&error, text_of(&error)),
+            _ => handshake_error(&error, text_of(&error)),
         };
 
         let key = api as i16;
         let header_version = api.request_header_version(version);
         let body = |version, out: &mut BytesMut| put(request, version, out);
         let frame = request_frame((key, version), header_version, self.correlation, None, body);
-        let frame = frame.map_err(|_| silent("a token is too long"))?;
+        let frame = frame.map_err(|_| transient_error("a token is too long"))?;
         self.stream.write_all(&frame).await.map_err(failed)?;
         self.stream.flush().await.map_err(failed)?;
 
         let length = self.stream.read_u32().await.map_err(failed)?;
-        if !(4..=ANSWER_BYTES_MAX).contains(&length) {
-            return Err(silent("the response to a SASL request has no valid length"));
+        if !(4..=RESPONSE_BYTES_MAX).contains(&length) {
+            return Err(transient_error("the response to a SASL request has no valid length"));
         }
 
         let mut answer = Vec::new();
@@ -176,14 +176,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
         }
 
         let mut cursor = Cursor::new(&answer);
-        if cursor.int32().map_err(malformed)? != self.correlation {
-            return Err(silent("the SASL response has an unexpected correlation id"));
+        if cursor.int32().map_err(malformed_response)? != self.correlation {
+            return Err(transient_error("the SASL response has an unexpected correlation id"));
         }
         self.correlation += 1;
 
         // Of the two responses, only this one has tagged fields in its header.
         if api == ApiKey::SaslAuthenticate {
-            cursor.skip_tagged_fields().map_err(malformed)?;
+            cursor.skip_tagged_fields().map_err(malformed_response)?;
         }
         let header_bytes = cursor.position();
         Ok(Bytes::from(answer).slice(header_bytes..))
@@ -191,7 +191,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Calls<'_, S> {
 }
 
 /// Decodes a SaslHandshake response: its error code, and the mechanisms that the other side offers.
-fn handshake_answer(body: &Bytes) -> Result<(ErrorCode, Vec<String>), ShapeFault> {
+fn decode_handshake(body: &Bytes) -> Result<(ErrorCode, Vec<String>), ShapeFault> {
     let mut cursor = Cursor::new(body);
     let code = ErrorCode::of(cursor.int16()?);
     let mut names = Vec::new();
@@ -203,16 +203,16 @@ fn handshake_answer(body: &Bytes) -> Result<(ErrorCode, Vec<String>), ShapeFault
     Ok((code, names))
 }
 
-struct Authenticated {
+struct AuthenticateResponse {
     code: ErrorCode,
     message: Option<String>,
     token: Bytes,
     lifetime_ms: i64,
 }
 
-fn authenticate_answer(body: &Bytes) -> Result<Authenticated, ShapeFault> {
+fn decode_authenticate(body: &Bytes) -> Result<AuthenticateResponse, ShapeFault> {
     let mut cursor = Cursor::new(body);
-    Ok(Authenticated {
+    Ok(AuthenticateResponse {
         code: ErrorCode::of(cursor.int16()?),
         message: cursor.compact_string()?,
         token: body.slice_ref(cursor.compact_bytes()?.unwrap_or_default()),

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The core thread never waits here: it leaves requests for the connector, whose task is woken. A
-//! request without an open connection opens one at once, because the core has its own pauses. Only
-//! connections that are kept open without requests are retried after a pause. Such a connection is
+//! request without an open connection opens one at once, because the core has its own backoff. Only
+//! connections that are kept open without requests are retried after backoff. Such a connection is
 //! also probed with ApiVersions, and fails without a response.
 //!
 //! Everything is limited: at most eight requests wait for one node, one more fails with
@@ -55,7 +55,7 @@ pub use self::errors::PeerError;
 pub use self::port::{Port, Service, Unusable, explain_broker, visit};
 pub use self::protocol::{PEER_REQUESTS, PEER_RESPONSES, Traffic};
 use self::resolver::Resolver;
-use self::shared::Shared;
+use self::shared::PeerContext;
 pub use self::shared::{Outgoing, PeerSettings};
 pub use self::status::PeerStatus;
 use crate::lock;
@@ -67,7 +67,7 @@ const CONNECTORS_MAX: usize = 128;
 /// The connections to other nodes. Dropping it closes them.
 pub struct Peers {
     runtime: Handle,
-    shared: Arc<Shared>,
+    shared: Arc<PeerContext>,
     connectors: Mutex<HashMap<PeerName, Arc<Connector>>>,
     registration: Mutex<Option<AbortHandle>>,
 }
@@ -90,7 +90,7 @@ impl Peers {
         notify: impl Fn(Event) + Send + Sync + 'static,
         resolver: Arc<Resolver>,
     ) -> Self {
-        let shared = Shared {
+        let shared = PeerContext {
             settings,
             notify: Box::new(notify),
             resolver,

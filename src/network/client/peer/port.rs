@@ -17,9 +17,9 @@ use kraftd_config::HostPort;
 use kraftd_security::transport::{Stream, TlsFailure};
 
 /// How many listeners of controllers a message names.
-const LISTENERS_MAX: usize = 10;
-const BROKER: &str = "this is the listener of a broker, not of a controller";
-const PASS_CONTROLLER: &str = "pass the address of a listener in controller.listener.names";
+const SHOWN_LISTENERS_MAX: usize = 10;
+const BROKER_PORT_ERROR: &str = "this is the listener of a broker, not of a controller";
+const CONTROLLER_PORT_HINT: &str = "pass the address of a listener in controller.listener.names";
 
 /// What listens on a port.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
         Ok(connection) if connection.is_controller() => work(connection.with_timeout(limit)).await,
         Ok(broker) => {
             return Err(Unusable {
-                text: name_controllers(broker, limit / 4).await,
+                text: broker_port_message(broker, limit / 4).await,
                 is_wrong_port: true,
                 is_rejection: false,
                 step: CallStep::Identity,
@@ -89,7 +89,7 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
         Err(error) => error,
     };
 
-    // A silent port would only double the wait.
+    // If the attempt has timed out, probing the port would only time out as well.
     let port = if Instant::now() < deadline {
         Port::examine(to, outgoing, limit).await
     } else {
@@ -102,12 +102,12 @@ pub async fn visit<T, F: Future<Output = Result<T, PeerError>>>(
         is_wrong_port: mismatch.is_some(),
         is_rejection: error.is_rejection,
         step: mismatch.as_ref().map_or(error.step, |_| CallStep::Login),
-        text: mismatch.unwrap_or_else(|| with_remedy(error, outgoing)),
+        text: mismatch.unwrap_or_else(|| message_with_fix(error, outgoing)),
     })
 }
 
 /// Adds the fix for rejected credentials or a rejected certificate, at the side that must act.
-fn with_remedy(error: PeerError, own: &Outgoing) -> String {
+fn message_with_fix(error: PeerError, own: &Outgoing) -> String {
     if error.is_of_server_certificate() {
         return error.with_fix_at_server().text;
     }
@@ -138,7 +138,7 @@ fn with_remedy(error: PeerError, own: &Outgoing) -> String {
 
 /// Why a request to the broker at `to` has failed with `error`, and what to do.
 pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerError) -> String {
-    // Another connection would only double the wait.
+    // The port does not respond, so probing it would only time out as well.
     if error.is_unserved {
         return error.text;
     }
@@ -172,28 +172,28 @@ pub async fn explain_broker(settings: &PeerSettings, to: &HostPort, error: PeerE
             ..settings.clone()
         };
         let connection = Connection::open(&anonymous, to).await.ok()?;
-        port.login_mismatch(outgoing, &connection.mechanisms(outgoing).await.ok()?)
+        port.security_mismatch(outgoing, &connection.mechanisms(outgoing).await.ok()?)
     };
 
     let mismatch = timeout(limit, mismatch).await.ok().flatten();
-    mismatch.unwrap_or_else(|| with_remedy(error, outgoing))
+    mismatch.unwrap_or_else(|| message_with_fix(error, outgoing))
 }
 
-fn advice(own: &Outgoing, what: &str, setting: &str) -> String {
+fn mismatch_message(own: &Outgoing, what: &str, setting: &str) -> String {
     format!("this port {what}: set {setting} in {}", own.names.reject())
 }
 
 /// The message for a broker's port, which names the controllers if it can. A broker forwards
 /// DescribeQuorum to the leader, which lists the voters.
-async fn name_controllers(mut broker: Connection, limit: Duration) -> String {
+async fn broker_port_message(mut broker: Connection, limit: Duration) -> String {
     let quorum = timeout(limit, broker.describe_quorum()).await;
     let nodes = quorum.into_iter().flatten().flat_map(|report| report.nodes);
     let endpoints = nodes.flat_map(|node| node.endpoints);
     let listeners =
         endpoints.map(|(name, host, port)| format!("{name}://{}", HostPort { host, port }));
-    match Vec::from_iter(listeners.take(LISTENERS_MAX)).join(",") {
-        list if list.is_empty() => format!("{BROKER}: {PASS_CONTROLLER}"),
-        list => format!("{BROKER}: its controllers are at {}", OneLine(&list)),
+    match Vec::from_iter(listeners.take(SHOWN_LISTENERS_MAX)).join(",") {
+        list if list.is_empty() => format!("{BROKER_PORT_ERROR}: {CONTROLLER_PORT_HINT}"),
+        list => format!("{BROKER_PORT_ERROR}: its controllers are at {}", OneLine(&list)),
     }
 }
 
@@ -210,10 +210,10 @@ impl Port {
             if let Some(tls) = &own.tls
                 && let Ok(stream) = tls.connect(connect().await.ok()?, &to.host).await
             {
-                return Some((true, service(stream, own, limit).await));
+                return Some((true, detect_service(stream, own, limit).await));
             }
 
-            match service(Stream::Plain(connect().await.ok()?), own, limit).await {
+            match detect_service(Stream::Plain(connect().await.ok()?), own, limit).await {
                 Service::Unknown => {
                     let has_tls = speaks_tls(connect().await.ok()?).await;
                     has_tls.then_some((true, Service::Unknown))
@@ -229,20 +229,20 @@ impl Port {
     /// Why a client with these settings cannot use the port, and what to do.
     fn mismatch(&self, own: &Outgoing) -> Option<String> {
         match &self.service {
-            Service::Controller(offered) => self.login_mismatch(own, offered),
-            Service::Broker => Some(format!("{BROKER}: {PASS_CONTROLLER}")),
-            Service::Http => Some(format!("this port speaks HTTP: {PASS_CONTROLLER}")),
+            Service::Controller(offered) => self.security_mismatch(own, offered),
+            Service::Broker => Some(format!("{BROKER_PORT_ERROR}: {CONTROLLER_PORT_HINT}")),
+            Service::Http => Some(format!("this port speaks HTTP: {CONTROLLER_PORT_HINT}")),
             Service::Unknown if own.tls.is_some() => None,
             Service::Unknown => {
                 let fix = own.names.protocol("SSL or SASL_SSL");
-                Some(advice(own, "speaks TLS", &fix))
+                Some(mismatch_message(own, "speaks TLS", &fix))
             }
         }
     }
 
     /// Why the client's TLS or SASL config does not fit a Kafka listener with the SASL mechanisms
     /// `offered`, and what to change. `None` if the config fits.
-    fn login_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
+    fn security_mismatch(&self, own: &Outgoing, offered: &[String]) -> Option<String> {
         let protocol = protocol_with(self.has_tls, !offered.is_empty());
         let mut fix = own.names.protocol(protocol.name());
         let names = quote(&offered.join(" or "));
@@ -258,13 +258,13 @@ impl Port {
                 format!("does not offer {}", login.mechanism())
             }
         };
-        Some(advice(own, &problem, &fix))
+        Some(mismatch_message(own, &problem, &fix))
     }
 }
 
 /// Finds out what serves a port. Every Kafka listener responds to ApiVersions and SaslHandshake
 /// before authentication.
-async fn service(stream: Stream, own: &Outgoing, limit: Duration) -> Service {
+async fn detect_service(stream: Stream, own: &Outgoing, limit: Duration) -> Service {
     let deadline = Instant::now() + limit;
     let mut connection = Connection::over(stream, "kraftd".to_owned(), limit, deadline);
     match connection.agree_on_versions(deadline).await {
@@ -280,12 +280,12 @@ async fn service(stream: Stream, own: &Outgoing, limit: Duration) -> Service {
 
 /// Whether the response to the shortest ClientHello (RFC 5246) is a ServerHello or an alert.
 async fn speaks_tls(mut tcp: TcpStream) -> bool {
-    const HEADERS: [u8; 11] = [22, 3, 1, 0, 45, 1, 0, 0, 41, 3, 3];
-    const RANDOM: [u8; 32] = [0; 32];
+    const HELLO_HEADERS: [u8; 11] = [22, 3, 1, 0, 45, 1, 0, 0, 41, 3, 3];
+    const HELLO_RANDOM: [u8; 32] = [0; 32];
     /// The end of the ClientHello: no session, one cipher suite, no compression.
-    const OFFER: [u8; 7] = [0, 0, 2, 0xc0, 0x2f, 1, 0];
+    const HELLO_TAIL: [u8; 7] = [0, 0, 2, 0xc0, 0x2f, 1, 0];
 
-    let hello = [&HEADERS[..], &RANDOM, &OFFER].concat();
+    let hello = [&HELLO_HEADERS[..], &HELLO_RANDOM, &HELLO_TAIL].concat();
     let mut start = [0; 2];
     tcp.write_all(&hello).await.is_ok()
         && tcp.read_exact(&mut start).await.is_ok()

@@ -26,7 +26,7 @@ const PRE_VOTE_SINCE: i16 = 2;
 /// a request open for days.
 const PROGRESS_BYTES_MIN: usize = 1024;
 /// The shortest time between two reports of progress.
-const PROGRESS_PAUSE: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The requests that this process has sent.
 pub static PEER_REQUESTS: Traffic = Traffic::new();
@@ -55,7 +55,7 @@ impl Traffic {
 
 /// A request that waits for its response.
 #[derive(Clone, Copy, Debug)]
-struct Waiting {
+struct InFlightRequest {
     correlation: i32,
     /// The core's id of the call; `None` for the first ApiVersions, and for a probe.
     call: Option<CallId>,
@@ -70,13 +70,13 @@ struct Waiting {
     clippy::large_enum_variant,
     reason = "nearly all values are responses, and a box would cost each an allocation"
 )]
-pub(super) enum Received {
+pub(super) enum ReceivedFrame {
     /// The versions of the other side are known, so that requests can be sent.
     Open {
         /// Whether the other side supports pre-votes.
         pre_vote: bool,
     },
-    /// The other side needs an older ApiVersions, which is to be written.
+    /// The other side rejected the version of ApiVersions, and a request in an older one is queued.
     OtherVersion,
     Response(CallId, PeerAnswer),
     /// The response to [`Protocol::probe`].
@@ -91,7 +91,7 @@ pub(super) struct Protocol {
     versions: Option<[Option<i16>; APIS.len()]>,
     /// The version of the last ApiVersions request.
     handshake_version: i16,
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<InFlightRequest>,
     correlation: i32,
     /// The size of the incomplete response at the last report of progress, and the time of that
     /// report.
@@ -165,7 +165,7 @@ impl Protocol {
         let before = self.reported.map_or(0, |(bytes, _)| bytes);
         let is_early = self
             .reported
-            .is_some_and(|(_, at)| now < at + PROGRESS_PAUSE);
+            .is_some_and(|(_, at)| now < at + PROGRESS_INTERVAL);
         if received < before + PROGRESS_BYTES_MIN || is_early {
             return Vec::new();
         }
@@ -186,8 +186,7 @@ impl Protocol {
 
     /// Writes a request in the highest common version.
     ///
-    /// # Errors
-    /// There is none, or it cannot express the request.
+    /// The two sides have no common version, or it cannot express the request.
     pub(super) fn send(
         &mut self,
         call: CallId,
@@ -232,7 +231,7 @@ impl Protocol {
         self.correlation = self.correlation.wrapping_add(1);
         PEER_REQUESTS.count(frame.len());
         self.out.extend_from_slice(&frame);
-        self.waiting.push_back(Waiting {
+        self.waiting.push_back(InFlightRequest {
             correlation,
             call,
             api,
@@ -243,7 +242,7 @@ impl Protocol {
     }
 
     /// Removes the header of a response and finds its request.
-    fn read_header(&self, frame: &mut Bytes) -> Result<Waiting, Garbage> {
+    fn read_header(&self, frame: &mut Bytes) -> Result<InFlightRequest, Garbage> {
         PEER_RESPONSES.count(LENGTH_BYTES + frame.len());
         if frame.len() < 4 {
             return Err(Garbage("response without a header".to_owned()));
@@ -275,16 +274,16 @@ impl Protocol {
     /// Like [`Self::receive`], but returns the version and the unchecked body.
     pub(super) fn receive_body(&mut self, mut frame: Bytes) -> Result<(i16, Bytes), Garbage> {
         let waiting = self.read_header(&mut frame)?;
-        self.forget(waiting.correlation);
+        self.remove_in_flight(waiting.correlation);
         Ok((waiting.version, frame))
     }
 
     /// Reads a response, without its length. After an error the connection is unusable.
-    pub(super) fn receive(&mut self, mut frame: Bytes) -> Result<Received, Garbage> {
+    pub(super) fn receive(&mut self, mut frame: Bytes) -> Result<ReceivedFrame, Garbage> {
         self.reported = None;
         let waiting = self.read_header(&mut frame)?;
         let received = match waiting.call {
-            None if self.is_open() => Received::Probed,
+            None if self.is_open() => ReceivedFrame::Probed,
             None => self.receive_versions(waiting, &frame)?,
             Some(call) => {
                 let response = responses::decode(waiting.api, waiting.version, frame);
@@ -293,23 +292,23 @@ impl Protocol {
                     let version = waiting.version;
                     Garbage(format!("response to API {key} v{version}: {reason}"))
                 })?;
-                Received::Response(call, response)
+                ReceivedFrame::Response(call, response)
             }
         };
 
-        self.forget(waiting.correlation);
+        self.remove_in_flight(waiting.correlation);
         Ok(received)
     }
 
-    fn forget(&mut self, correlation: i32) {
+    fn remove_in_flight(&mut self, correlation: i32) {
         self.waiting.retain(|sent| sent.correlation != correlation);
     }
 
-    fn receive_versions(&mut self, waiting: Waiting, body: &[u8]) -> Result<Received, Garbage> {
+    fn receive_versions(&mut self, waiting: InFlightRequest, body: &[u8]) -> Result<ReceivedFrame, Garbage> {
         match responses::api_versions(waiting.version, body)? {
             Versions::Lower(max) if (0..waiting.version).contains(&max) => {
                 self.write_api_versions(max, waiting.deadline);
-                Ok(Received::OtherVersion)
+                Ok(ReceivedFrame::OtherVersion)
             }
             Versions::Lower(_) => Err(Garbage("no common version of ApiVersions".to_owned())),
             Versions::Known { ranges, .. } => {
@@ -321,7 +320,7 @@ impl Protocol {
                 };
                 self.versions = Some(APIS.map(common));
                 let vote = self.version_of(apis::VOTE);
-                Ok(Received::Open {
+                Ok(ReceivedFrame::Open {
                     pre_vote: vote.is_ok_and(|version| version >= PRE_VOTE_SINCE),
                 })
             }

@@ -8,24 +8,24 @@ use kraftd_core::raft::Peer;
 use kraftd_core::types::ErrorCode;
 use tokio::time::Instant;
 
-use super::connection::{Connection, in_time};
-use super::errors::{PeerError, other_api};
+use super::connection::{Connection, with_deadline};
+use super::errors::{PeerError, wrong_api_error};
 use super::protocol::FRAME_BYTES_MAX;
-use super::shared::{PeerSettings, Shared};
+use super::shared::{PeerSettings, PeerContext};
 use crate::wire::raft::client_requests::REGISTER_CONTROLLER;
 use crate::wire::raft::client_responses::decode;
 
 /// The time limit for connecting and for the response, which waits for the commit.
-const TIMEOUT: Duration = Duration::from_secs(8);
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Connects, registers, and closes the connection.
 pub(super) async fn register(
-    shared: &Shared,
+    shared: &PeerContext,
     to: &Peer,
     registration: &Registration,
 ) -> Result<ErrorCode, PeerError> {
     let settings = PeerSettings {
-        request_timeout: TIMEOUT,
+        request_timeout: REGISTRATION_TIMEOUT,
         ..shared.settings.clone()
     };
     let registered = async {
@@ -44,9 +44,9 @@ pub(super) async fn register(
             .await
     };
 
-    let (version, body) = in_time(Instant::now() + TIMEOUT, registered).await?;
+    let (version, body) = with_deadline(Instant::now() + REGISTRATION_TIMEOUT, registered).await?;
     let PeerAnswer::Registered(code, text) = decode(REGISTER_CONTROLLER, version, body)? else {
-        return Err(other_api());
+        return Err(wrong_api_error());
     };
     tracing::debug!(%code, text, "Received the response to the registration");
     Ok(code)

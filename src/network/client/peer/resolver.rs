@@ -13,21 +13,21 @@ use kraftd_core::types::Host;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::errors::{PeerError, silent};
+use super::errors::{PeerError, transient_error};
 use crate::lock;
 
 /// The most addresses of one host that are tried.
 const ADDRESSES_MAX: usize = 16;
 /// Above this number, hosts without a running lookup are forgotten.
-const HOSTS_MAX: usize = 1_024;
+const CACHED_HOSTS_MAX: usize = 1_024;
 /// How long to wait for a lookup before the last known addresses are used. A working resolver
 /// responds in this time.
-const FRESH_WITHIN: Duration = Duration::from_millis(200);
+const CACHE_FALLBACK_DELAY: Duration = Duration::from_millis(200);
 
-type Resolving = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
+type LookupFuture = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
 /// Looks up the addresses of a host and port.
-pub(super) type Resolve = Arc<dyn Fn(String, u16) -> Resolving + Send + Sync>;
+pub(super) type LookupFn = Arc<dyn Fn(String, u16) -> LookupFuture + Send + Sync>;
 
 /// The receiver for the result of a lookup, which is `None` while the lookup runs.
 type Lookup = watch::Receiver<Option<Result<Vec<SocketAddr>, PeerError>>>;
@@ -46,7 +46,7 @@ impl HostLookups {
 }
 
 pub(in crate::client) struct Resolver {
-    resolve: Resolve,
+    resolve: LookupFn,
     hosts: Mutex<HashMap<(String, u16), HostLookups>>,
 }
 
@@ -65,7 +65,7 @@ pub(in crate::client) fn system() -> Arc<Resolver> {
 }
 
 impl Resolver {
-    pub(super) fn new(resolve: Resolve) -> Arc<Self> {
+    pub(super) fn new(resolve: LookupFn) -> Arc<Self> {
         let hosts = Mutex::default();
         Arc::new(Self { resolve, hosts })
     }
@@ -76,11 +76,11 @@ impl Resolver {
         limit: Duration,
     ) -> Result<Vec<SocketAddr>, PeerError> {
         let (mut lookup, known) = self.look_up(host, port);
-        let limit = known.as_ref().map_or(limit, |_| limit.min(FRESH_WITHIN));
+        let limit = known.as_ref().map_or(limit, |_| limit.min(CACHE_FALLBACK_DELAY));
         match timeout(limit, lookup.wait_for(Option::is_some)).await {
             Ok(ended) => (ended.ok().and_then(|result| result.clone()))
-                .unwrap_or_else(|| Err(silent("the lookup of the host failed"))),
-            Err(_) => known.ok_or_else(|| silent("host not resolved in time")),
+                .unwrap_or_else(|| Err(transient_error("the lookup of the host failed"))),
+            Err(_) => known.ok_or_else(|| transient_error("host not resolved in time")),
         }
     }
 
@@ -98,7 +98,7 @@ impl Resolver {
             None => None,
         };
 
-        if hosts.len() >= HOSTS_MAX {
+        if hosts.len() >= CACHED_HOSTS_MAX {
             hosts.retain(|_, entry| entry.is_running());
         }
 
@@ -106,9 +106,9 @@ impl Resolver {
         let resolving = (self.resolve)(host.to_owned(), port);
         tokio::spawn(async move {
             sender.send_replace(Some(match resolving.await {
-                Ok(addresses) if addresses.is_empty() => Err(silent("the host has no address")),
+                Ok(addresses) if addresses.is_empty() => Err(transient_error("the host has no address")),
                 Ok(addresses) => Ok(addresses),
-                Err(error) => Err(silent(format!("cannot resolve the host: {error}"))),
+                Err(error) => Err(transient_error(format!("cannot resolve the host: {error}"))),
             }));
         });
 

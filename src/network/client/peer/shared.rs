@@ -107,7 +107,7 @@ impl From<Outgoing> for SharedOutgoing {
     }
 }
 
-pub(super) struct Shared {
+pub(super) struct PeerContext {
     pub(super) settings: PeerSettings,
     pub(super) notify: Box<dyn Fn(Event) + Send + Sync>,
     pub(super) resolver: Arc<Resolver>,

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::errors::{PeerError, silent, unserved};
+use super::errors::{PeerError, transient_error, unresponsive_port};
 
 /// The timeout of each step of connecting, and the callback that is told of each finished step.
 #[derive(Clone, Copy)]
-pub(super) struct Steps<'a> {
+pub(super) struct StepTimeout<'a> {
     pub(super) limit: Duration,
     pub(super) progressed: &'a (dyn Fn() + Sync),
 }
 
-impl Steps<'_> {
+impl StepTimeout<'_> {
     pub(super) const fn of(limit: Duration) -> Self {
         let progressed = &|| ();
         Self { limit, progressed }
@@ -25,7 +25,7 @@ impl Steps<'_> {
         self,
         step: impl Future<Output = Result<T, PeerError>>,
     ) -> Result<T, PeerError> {
-        let result = timeout(self.limit, step).await.map_err(|_| unserved())?;
+        let result = timeout(self.limit, step).await.map_err(|_| unresponsive_port())?;
         result.inspect(|_| (self.progressed)())
     }
 
@@ -37,7 +37,7 @@ impl Steps<'_> {
         step: impl Future<Output = Result<T, PeerError>>,
     ) -> Result<T, PeerError> {
         let result = timeout(self.limit, step).await;
-        let result = result.unwrap_or_else(|_| Err(silent(format!("no {lacking} in time"))));
+        let result = result.unwrap_or_else(|_| Err(transient_error(format!("no {lacking} in time"))));
         result.inspect(|_| (self.progressed)())
     }
 }

@@ -150,7 +150,7 @@ pub(crate) fn encode(
         }
         Request::Vote(request) => put(&vote(request), version, out),
         Request::StatusQuery(request) => {
-            let query = vote(request).with_unknown_tagged_fields(local_status::mark());
+            let query = vote(request).with_unknown_tagged_fields(local_status::empty_tag());
             put(&query, version, out)
         }
         Request::BeginQuorumEpoch(request) => put(&begin_quorum_epoch(request), version, out),
@@ -162,7 +162,7 @@ pub(crate) fn encode(
         Request::UpdateVoter(request) => put(&update_voter(request), version, out),
         Request::DescribeQuorum(_) => put(&describe_quorum(), version, out),
         Request::DescribeLocalStatus => {
-            let query = describe_quorum().with_unknown_tagged_fields(local_status::mark());
+            let query = describe_quorum().with_unknown_tagged_fields(local_status::empty_tag());
             put(&query, version, out)
         }
     }
@@ -300,7 +300,7 @@ fn fetch(request: &raft::FetchRequest, version: i16) -> m::FetchRequest {
         .with_max_bytes(request.max_bytes)
         .with_topics(vec![topic]);
     if request.declines_leadership {
-        message.unknown_tagged_fields = local_status::mark();
+        message.unknown_tagged_fields = local_status::empty_tag();
     }
 
     // KIP-903 has moved the id of the replica into a tagged field.

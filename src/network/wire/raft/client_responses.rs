@@ -28,7 +28,7 @@ const MESSAGE_CHARS_MAX: usize = 500;
 #[error("{0}")]
 pub(crate) struct Garbage(pub(crate) String);
 
-fn garbage<T>(what: &str) -> Result<T, Garbage> {
+fn invalid_response<T>(what: &str) -> Result<T, Garbage> {
     Err(Garbage(what.to_owned()))
 }
 
@@ -45,22 +45,22 @@ const VOTER_APIS: [Api; 5] = [
 pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, Garbage> {
     let response = match api {
         apis::VOTE => Response::Vote(vote(version, body)?),
-        apis::BEGIN_QUORUM_EPOCH => Response::BeginQuorumEpoch(quorum_epoch(version, body)?),
-        apis::END_QUORUM_EPOCH => Response::EndQuorumEpoch(quorum_epoch(version, body)?),
+        apis::BEGIN_QUORUM_EPOCH => Response::BeginQuorumEpoch(decode_quorum_epoch(version, body)?),
+        apis::END_QUORUM_EPOCH => Response::EndQuorumEpoch(decode_quorum_epoch(version, body)?),
         apis::FETCH => Response::Fetch(fetch(version, body)?),
         apis::FETCH_SNAPSHOT => Response::FetchSnapshot(fetch_snapshot(version, body)?),
-        apis::ADD_VOTER => Response::AddVoter(change_response(body)?),
-        apis::REMOVE_VOTER => Response::RemoveVoter(change_response(body)?),
+        apis::ADD_VOTER => Response::AddVoter(decode_error_and_message(body)?),
+        apis::REMOVE_VOTER => Response::RemoveVoter(decode_error_and_message(body)?),
         apis::UPDATE_VOTER => Response::UpdateVoter(update_voter(version, body)?),
         apis::DESCRIBE_QUORUM => Response::DescribeQuorum(describe_quorum(version, body)?),
 
         // These two are not responses of the Raft protocol.
         apis::REGISTER_CONTROLLER => {
-            let response = change_response(body)?;
+            let response = decode_error_and_message(body)?;
             return Ok(PeerAnswer::Registered(response.error, response.message));
         }
         apis::API_VERSIONS => return voter_versions(version, &body),
-        _ => return garbage("not a response for the consensus core"),
+        _ => return invalid_response("not a response for the consensus core"),
     };
     Ok(PeerAnswer::Raft(response))
 }
@@ -68,7 +68,7 @@ pub(crate) fn decode(api: Api, version: i16, body: Bytes) -> Result<PeerAnswer, 
 /// Decodes the ApiVersions response that shows whether a node can be a voter.
 fn voter_versions(version: i16, body: &[u8]) -> Result<PeerAnswer, Garbage> {
     let Versions::Known { ranges, kraft } = api_versions(version, body)? else {
-        return garbage("ApiVersions is rejected in a version that was supported");
+        return invalid_response("ApiVersions is rejected in a version that was supported");
     };
 
     let is_served = |api: &Api| ranges.iter().any(|(key, ..)| *key == api.key);
@@ -86,7 +86,7 @@ pub(crate) fn read<M: Decodable>(
     mut body: Bytes,
 ) -> Result<M, Garbage> {
     match shape.check(&body, version) {
-        Ok(size) if size.elements > ELEMENTS_MAX => garbage("too many elements"),
+        Ok(size) if size.elements > ELEMENTS_MAX => invalid_response("too many elements"),
         Ok(_) => M::decode(&mut body, version).map_err(|error| Garbage(error.to_string())),
         Err(error) => Err(Garbage(error.to_string())),
     }
@@ -145,7 +145,7 @@ fn partition_error(code: i16) -> RaftError {
 }
 
 /// The leader with its endpoint, if it is one of `nodes`.
-fn hint<'a>(
+fn leader_hint<'a>(
     leader: BrokerId,
     epoch: i32,
     nodes: impl IntoIterator<Item = (BrokerId, &'a str, i32)>,
@@ -179,7 +179,7 @@ macro_rules! nodes {
     };
 }
 
-fn not_the_partition() -> Garbage {
+fn wrong_partition_error() -> Garbage {
     Garbage("it does not name exactly the metadata partition".to_owned())
 }
 
@@ -195,10 +195,10 @@ fn vote(version: i16, body: Bytes) -> Result<raft::VoteResponse, Garbage> {
         });
     }
 
-    let partition = metadata_partition!(message.topics).ok_or_else(not_the_partition)?;
+    let partition = metadata_partition!(message.topics).ok_or_else(wrong_partition_error)?;
     Ok(raft::VoteResponse {
         error: partition_error(partition.error_code),
-        hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
+        hint: leader_hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
         granted: partition.vote_granted,
         local_status,
     })
@@ -206,7 +206,7 @@ fn vote(version: i16, body: Bytes) -> Result<raft::VoteResponse, Garbage> {
 
 /// Decodes a response to BeginQuorumEpoch or EndQuorumEpoch. They have the same bytes in all
 /// versions.
-fn quorum_epoch(version: i16, body: Bytes) -> Result<raft::SimpleResponse, Garbage> {
+fn decode_quorum_epoch(version: i16, body: Bytes) -> Result<raft::SimpleResponse, Garbage> {
     let message: m::BeginQuorumEpochResponse = read(&shapes::QUORUM_EPOCH_RESPONSE, version, body)?;
     let fields = &message.unknown_tagged_fields;
     let local_status = local_status::from_fields(fields);
@@ -217,22 +217,22 @@ fn quorum_epoch(version: i16, body: Bytes) -> Result<raft::SimpleResponse, Garba
         });
     }
 
-    let partition = metadata_partition!(message.topics).ok_or_else(not_the_partition)?;
+    let partition = metadata_partition!(message.topics).ok_or_else(wrong_partition_error)?;
     Ok(raft::SimpleResponse {
         error: partition_error(partition.error_code),
-        hint: hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
+        hint: leader_hint(partition.leader_id, partition.leader_epoch, nodes!(message)),
         // The tag has either a status, or no value as the mark of a follower that replicates.
-        is_replicating: local_status.is_none() && local_status::is_marked(fields),
+        is_replicating: local_status.is_none() && local_status::has_tag(fields),
         local_status,
     })
 }
 
 /// An offset with its epoch; both may be missing (-1).
-fn position(offset: i64, epoch: i32) -> Result<Option<OffsetAndEpoch>, Garbage> {
+fn optional_offset_and_epoch(offset: i64, epoch: i32) -> Result<Option<OffsetAndEpoch>, Garbage> {
     match (offset >= 0, epoch >= 0) {
         (true, true) => Ok(Some(offset_and_epoch(offset, epoch))),
         (false, false) => Ok(None),
-        _ => garbage("an offset without an epoch, or an epoch without an offset"),
+        _ => invalid_response("an offset without an epoch, or an epoch without an offset"),
     }
 }
 
@@ -247,7 +247,7 @@ fn fetch(version: i16, body: Bytes) -> Result<raft::FetchResponse, Garbage> {
         .filter(|topic| topic.topic_id == METADATA_TOPIC_ID)
         .and_then(|topic| only(topic.partitions))
         .filter(|partition| partition.partition_index == 0)
-        .ok_or_else(not_the_partition)?;
+        .ok_or_else(wrong_partition_error)?;
 
     let leader = partition.current_leader;
     let nodes = message.node_endpoints.iter();
@@ -263,11 +263,11 @@ fn fetch(version: i16, body: Bytes) -> Result<raft::FetchResponse, Garbage> {
 
     Ok(raft::FetchResponse {
         error,
-        hint: hint(leader.leader_id, leader.leader_epoch, nodes),
+        hint: leader_hint(leader.leader_id, leader.leader_epoch, nodes),
         high_watermark: partition.high_watermark,
         log_start: Offset(partition.log_start_offset.max(0)),
-        diverging: position(diverging.end_offset, diverging.epoch)?,
-        snapshot: position(snapshot.end_offset, snapshot.epoch)?,
+        diverging: optional_offset_and_epoch(diverging.end_offset, diverging.epoch)?,
+        snapshot: optional_offset_and_epoch(snapshot.end_offset, snapshot.epoch)?,
         records: records.unwrap_or_default(),
         leader: local_status::note_from_fields(&message.unknown_tagged_fields),
     })
@@ -288,7 +288,7 @@ fn fetch_snapshot(version: i16, body: Bytes) -> Result<raft::FetchSnapshotRespon
         .filter(|topic| topic.name.as_str() == METADATA_TOPIC)
         .and_then(|topic| only(topic.partitions))
         .filter(|partition| partition.index == 0)
-        .ok_or_else(not_the_partition)?;
+        .ok_or_else(wrong_partition_error)?;
 
     let leader = &partition.current_leader;
     // `current_leader` is omitted if its id and its epoch are 0. Epoch 0 has no leader, so the id 0
@@ -308,7 +308,7 @@ fn fetch_snapshot(version: i16, body: Bytes) -> Result<raft::FetchSnapshotRespon
     };
     Ok(raft::FetchSnapshotResponse {
         error,
-        hint: hint(leader_id, leader.leader_epoch, nodes!(message)),
+        hint: leader_hint(leader_id, leader.leader_epoch, nodes!(message)),
         id: offset_and_epoch(id.end_offset, id.epoch),
         slice: (error == RaftError::None).then_some(slice),
     })
@@ -316,7 +316,7 @@ fn fetch_snapshot(version: i16, body: Bytes) -> Result<raft::FetchSnapshotRespon
 
 /// Decodes a response to AddRaftVoter, RemoveRaftVoter or ControllerRegistration. They have the
 /// same bytes in all versions.
-fn change_response(body: Bytes) -> Result<raft::ChangeVoterResponse, Garbage> {
+fn decode_error_and_message(body: Bytes) -> Result<raft::ChangeVoterResponse, Garbage> {
     let message: m::RemoveRaftVoterResponse = read(&shapes::ERROR_RESPONSE, 0, body)?;
     let text = message.error_message.as_deref();
     Ok(raft::ChangeVoterResponse {
@@ -331,7 +331,7 @@ fn update_voter(version: i16, body: Bytes) -> Result<raft::UpdateVoterResponse, 
     let node = (leader.leader_id, leader.host.as_str(), leader.port);
     Ok(raft::UpdateVoterResponse {
         error: ErrorCode::of(message.error_code),
-        hint: hint(leader.leader_id, leader.leader_epoch, [node]),
+        hint: leader_hint(leader.leader_id, leader.leader_epoch, [node]),
     })
 }
 
@@ -347,7 +347,7 @@ fn describe_quorum(version: i16, body: Bytes) -> Result<raft::DescribeQuorumResp
     }
 
     // A node that does not lead responds with an error, but still reports its local status.
-    let partition = metadata_partition!(message.topics).ok_or_else(not_the_partition)?;
+    let partition = metadata_partition!(message.topics).ok_or_else(wrong_partition_error)?;
     let mut response = failed(partition_error(partition.error_code));
     response.local_status = local_status::from_fields(&message.unknown_tagged_fields);
     if response.error != RaftError::None {
@@ -360,7 +360,7 @@ fn describe_quorum(version: i16, body: Bytes) -> Result<raft::DescribeQuorumResp
         last_fetch: state.last_fetch_timestamp,
         last_caught_up: state.last_caught_up_timestamp,
     };
-    response.hint = hint(partition.leader_id, partition.leader_epoch, []);
+    response.hint = leader_hint(partition.leader_id, partition.leader_epoch, []);
     response.high_watermark = partition.high_watermark;
     response.voters = partition.current_voters.iter().map(replica).collect();
     response.observers = partition.observers.iter().map(replica).collect();

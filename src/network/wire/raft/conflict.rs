@@ -38,7 +38,7 @@ pub(super) fn decode(split: &rpc::ViewedSplit) -> HistoryConflict {
     }
 }
 
-pub(super) fn decode_birth(split: &rpc::ViewedSplit) -> Option<Timestamp> {
+pub(super) fn decode_epoch_start_time(split: &rpc::ViewedSplit) -> Option<Timestamp> {
     (split.birth_ms != 0).then_some(Timestamp(split.birth_ms))
 }
 

@@ -21,16 +21,16 @@ use super::{conflict, notes, offset_and_epoch, replica_key, report};
 const TAG: i32 = 0x6b72;
 /// The largest encoded status. It is enough for 200 voters with the longest host names, with all
 /// notes and refusals.
-const BYTES_MAX: usize = 128 * 1024;
+const STATUS_BYTES_MAX: usize = 128 * 1024;
 /// kraftd's messages grow only by tagged fields, so they have one version.
 const VERSION: i16 = 0;
 
 /// Tagged fields that have kraftd's tag with an empty value.
-pub(super) fn mark() -> BTreeMap<i32, Bytes> {
+pub(super) fn empty_tag() -> BTreeMap<i32, Bytes> {
     [(TAG, Bytes::new())].into()
 }
 
-pub(super) fn is_marked(fields: &BTreeMap<i32, Bytes>) -> bool {
+pub(super) fn has_tag(fields: &BTreeMap<i32, Bytes>) -> bool {
     fields.contains_key(&TAG)
 }
 
@@ -167,7 +167,7 @@ fn encode(view: &LocalStatus) -> Option<Bytes> {
     message.put(&mut out, VERSION).ok()?;
 
     // A reader would drop the whole status if it is too large, so it goes without the readings.
-    if out.len() > BYTES_MAX {
+    if out.len() > STATUS_BYTES_MAX {
         message.readings = Bytes::new();
         out = Vec::new();
         message.put(&mut out, VERSION).ok()?;
@@ -178,7 +178,7 @@ fn encode(view: &LocalStatus) -> Option<Bytes> {
 /// Decodes a local status. Returns `None` if the bytes are invalid: another product may use the
 /// same tag.
 pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
-    let mut reader = Reader::new(bytes.get(..BYTES_MAX).unwrap_or(bytes));
+    let mut reader = Reader::new(bytes.get(..STATUS_BYTES_MAX).unwrap_or(bytes));
     let message = rpc::LocalStatus::take(&mut reader, VERSION).ok()?;
     let report = report::decode(&message);
     let members = conflict::decode_members(&message);
@@ -209,7 +209,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<LocalStatus> {
         report,
         readings: message.readings,
         conflict: split.map(conflict::decode),
-        epoch_start_time: split.and_then(conflict::decode_birth),
+        epoch_start_time: split.and_then(conflict::decode_epoch_start_time),
         members,
         topics: split.and_then(|split| split.topics.try_into().ok()),
         cluster_id: message.cluster_id,

@@ -11,12 +11,12 @@ use super::{local_status, metadata_partition, offset_and_epoch, only, replica_ke
 /// A request for the consensus core, or the response to one for another partition.
 pub(crate) type Decoded<R> = Result<raft::Request, R>;
 
-fn cluster(id: Option<StrBytes>) -> Option<String> {
+fn owned_cluster_id(id: Option<StrBytes>) -> Option<String> {
     id.map(|id| id.as_str().to_owned())
 }
 
 /// The error of a request that does not name exactly the metadata partition.
-fn misaddressed(id: Option<&StrBytes>, cluster_id: &str) -> i16 {
+fn wrong_partition_code(id: Option<&StrBytes>, cluster_id: &str) -> i16 {
     match id {
         Some(id) if id.as_str() != cluster_id => ErrorCode::InconsistentClusterId.code(),
         _ => ErrorCode::InvalidRequest.code(),
@@ -24,7 +24,7 @@ fn misaddressed(id: Option<&StrBytes>, cluster_id: &str) -> i16 {
 }
 
 /// The voter that a request is meant for; `None` if the request does not name one.
-fn voter(id: BrokerId, directory: Uuid) -> Option<ReplicaKey> {
+fn target_voter(id: BrokerId, directory: Uuid) -> Option<ReplicaKey> {
     (id.0 >= 0).then_some(replica_key(id.0, directory))
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn fetch(
     version: i16,
     cluster_id: &str,
 ) -> Decoded<m::FetchResponse> {
-    let code = misaddressed(request.cluster_id.as_ref(), cluster_id);
+    let code = wrong_partition_code(request.cluster_id.as_ref(), cluster_id);
     let rejected = || m::FetchResponse::default().with_error_code(code);
     let partition = only(request.topics)
         .filter(|topic| topic.topic_id == METADATA_TOPIC_ID)
@@ -51,7 +51,7 @@ pub(crate) fn fetch(
     };
 
     Ok(raft::Request::Fetch(raft::FetchRequest {
-        cluster_id: cluster(request.cluster_id),
+        cluster_id: owned_cluster_id(request.cluster_id),
         replica: replica_key(replica.0, partition.replica_directory_id),
         current_leader_epoch: partition.current_leader_epoch,
         fetch_offset: partition.fetch_offset,
@@ -59,7 +59,7 @@ pub(crate) fn fetch(
         high_watermark: partition.high_watermark,
         max_wait_ms: request.max_wait_ms,
         max_bytes: request.max_bytes,
-        declines_leadership: local_status::is_marked(&request.unknown_tagged_fields),
+        declines_leadership: local_status::has_tag(&request.unknown_tagged_fields),
     }))
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn fetch_snapshot(
 ) -> Decoded<m::FetchSnapshotResponse> {
     use m::fetch_snapshot_response::{PartitionSnapshot, TopicSnapshot};
 
-    let code = misaddressed(request.cluster_id.as_ref(), cluster_id);
+    let code = wrong_partition_code(request.cluster_id.as_ref(), cluster_id);
     let rejected = || m::FetchSnapshotResponse::default().with_error_code(code);
     let topic = only(request.topics).ok_or_else(rejected)?;
     let partition = only(topic.partitions).ok_or_else(rejected)?;
@@ -91,7 +91,7 @@ pub(crate) fn fetch_snapshot(
 
     let id = partition.snapshot_id;
     Ok(raft::Request::FetchSnapshot(raft::FetchSnapshotRequest {
-        cluster_id: cluster(request.cluster_id),
+        cluster_id: owned_cluster_id(request.cluster_id),
         replica: replica_key(request.replica_id.0, partition.replica_directory_id),
         current_leader_epoch: partition.current_leader_epoch,
         id: offset_and_epoch(id.end_offset, id.epoch),
@@ -101,11 +101,11 @@ pub(crate) fn fetch_snapshot(
 }
 
 pub(crate) fn vote(request: m::VoteRequest, cluster_id: &str) -> Decoded<m::VoteResponse> {
-    let code = misaddressed(request.cluster_id.as_ref(), cluster_id);
+    let code = wrong_partition_code(request.cluster_id.as_ref(), cluster_id);
     let rejected = || m::VoteResponse::default().with_error_code(code);
     let partition = metadata_partition!(request.topics).ok_or_else(rejected)?;
 
-    let asks_for_status = local_status::is_marked(&request.unknown_tagged_fields);
+    let asks_for_status = local_status::has_tag(&request.unknown_tagged_fields);
     let kind = if asks_for_status {
         raft::Request::StatusQuery
     } else {
@@ -113,8 +113,8 @@ pub(crate) fn vote(request: m::VoteRequest, cluster_id: &str) -> Decoded<m::Vote
     };
 
     Ok(kind(raft::VoteRequest {
-        cluster_id: cluster(request.cluster_id),
-        voter: voter(request.voter_id, partition.voter_directory_id),
+        cluster_id: owned_cluster_id(request.cluster_id),
+        voter: target_voter(request.voter_id, partition.voter_directory_id),
         candidate: replica_key(partition.replica_id.0, partition.replica_directory_id),
         epoch: Epoch(partition.replica_epoch),
         last_epoch: Epoch(partition.last_offset_epoch),
@@ -127,15 +127,15 @@ pub(crate) fn begin_quorum_epoch(
     request: m::BeginQuorumEpochRequest,
     cluster_id: &str,
 ) -> Decoded<m::BeginQuorumEpochResponse> {
-    let code = misaddressed(request.cluster_id.as_ref(), cluster_id);
+    let code = wrong_partition_code(request.cluster_id.as_ref(), cluster_id);
     let rejected = || m::BeginQuorumEpochResponse::default().with_error_code(code);
     let partition = metadata_partition!(request.topics).ok_or_else(rejected)?;
 
     let listeners = request.leader_endpoints.iter();
     let endpoints = listeners.map(|end| (end.name.to_string(), end.host.to_string(), end.port));
     let announcement = raft::BeginQuorumEpochRequest {
-        cluster_id: cluster(request.cluster_id),
-        voter: voter(request.voter_id, partition.voter_directory_id),
+        cluster_id: owned_cluster_id(request.cluster_id),
+        voter: target_voter(request.voter_id, partition.voter_directory_id),
         leader_id: NodeId(partition.leader_id.0),
         epoch: Epoch(partition.leader_epoch),
         endpoints: endpoints.collect(),
@@ -148,7 +148,7 @@ pub(crate) fn end_quorum_epoch(
     version: i16,
     cluster_id: &str,
 ) -> Decoded<m::EndQuorumEpochResponse> {
-    let code = misaddressed(request.cluster_id.as_ref(), cluster_id);
+    let code = wrong_partition_code(request.cluster_id.as_ref(), cluster_id);
     let rejected = || m::EndQuorumEpochResponse::default().with_error_code(code);
     let partition = metadata_partition!(request.topics).ok_or_else(rejected)?;
 
@@ -164,7 +164,7 @@ pub(crate) fn end_quorum_epoch(
     };
 
     Ok(raft::Request::EndQuorumEpoch(raft::EndQuorumEpochRequest {
-        cluster_id: cluster(request.cluster_id),
+        cluster_id: owned_cluster_id(request.cluster_id),
         leader_id: NodeId(partition.leader_id.0),
         epoch: Epoch(partition.leader_epoch),
         preferred,
@@ -181,10 +181,10 @@ pub(crate) fn describe_quorum(
         _ => &[],
     };
     if !matches!(partitions, [partition] if partition.partition_index == 0) {
-        return Err(unknown_quorum(request));
+        return Err(unknown_partition_response(request));
     }
 
-    let asks_for_status = local_status::is_marked(&request.unknown_tagged_fields);
+    let asks_for_status = local_status::has_tag(&request.unknown_tagged_fields);
     if asks_for_status {
         Ok(raft::Request::DescribeLocalStatus)
     } else {
@@ -192,7 +192,7 @@ pub(crate) fn describe_quorum(
     }
 }
 
-fn unknown_quorum(request: m::DescribeQuorumRequest) -> m::DescribeQuorumResponse {
+fn unknown_partition_response(request: m::DescribeQuorumRequest) -> m::DescribeQuorumResponse {
     use m::describe_quorum_response::{PartitionData, TopicData};
 
     let message = "This server does not host this topic-partition.";

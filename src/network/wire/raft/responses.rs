@@ -16,7 +16,7 @@ const FETCH_ENDPOINTS_SINCE: i16 = 17;
 const ENDPOINTS_SINCE: i16 = 1;
 
 /// The top-level code and, without an error there, the partition's code.
-const fn codes(error: RaftError) -> (i16, Option<i16>) {
+const fn error_codes(error: RaftError) -> (i16, Option<i16>) {
     match error {
         RaftError::None => (0, Some(0)),
         RaftError::Top(code) => (code.code(), None),
@@ -56,7 +56,7 @@ pub(crate) fn fetch(response: &raft::FetchResponse, version: i16) -> m::FetchRes
         SnapshotId,
     };
 
-    let (top, code) = codes(response.error);
+    let (top, code) = error_codes(response.error);
     let mut message = m::FetchResponse::default().with_error_code(top);
     let Some(code) = code else {
         return message;
@@ -100,7 +100,7 @@ pub(crate) fn fetch_snapshot(
         LeaderIdAndEpoch, NodeEndpoint, PartitionSnapshot, SnapshotId, TopicSnapshot,
     };
 
-    let (top, code) = codes(response.error);
+    let (top, code) = error_codes(response.error);
     let mut message = m::FetchSnapshotResponse::default().with_error_code(top);
     let Some(code) = code else {
         return message;
@@ -132,7 +132,7 @@ pub(crate) fn fetch_snapshot(
 pub(crate) fn vote(response: &raft::VoteResponse, version: i16) -> m::VoteResponse {
     use m::vote_response::{NodeEndpoint, PartitionData, TopicData};
 
-    let (top, code) = codes(response.error);
+    let (top, code) = error_codes(response.error);
     let mut message = m::VoteResponse::default().with_error_code(top);
     message.unknown_tagged_fields = local_status::to_fields(response.local_status.as_deref());
     let Some(code) = code else {
@@ -161,11 +161,11 @@ pub(crate) fn quorum_epoch(
 ) -> m::BeginQuorumEpochResponse {
     use m::begin_quorum_epoch_response::{NodeEndpoint, PartitionData, TopicData};
 
-    let (top, code) = codes(response.error);
+    let (top, code) = error_codes(response.error);
     let mut message = m::BeginQuorumEpochResponse::default().with_error_code(top);
     // Version 0 has no tagged fields, and the encoder omits these there.
     message.unknown_tagged_fields = if response.is_replicating {
-        local_status::mark()
+        local_status::empty_tag()
     } else {
         local_status::to_fields(response.local_status.as_deref())
     };
@@ -193,7 +193,7 @@ pub(crate) fn describe_quorum(
 ) -> m::DescribeQuorumResponse {
     use m::describe_quorum_response::{PartitionData, TopicData};
 
-    let (top, code) = codes(response.error);
+    let (top, code) = error_codes(response.error);
     let failure = response.message.as_deref().map(text);
     let Some(code) = code else {
         return m::DescribeQuorumResponse::default()

@@ -46,10 +46,10 @@ async fn responses_may_have_another_order_than_the_requests() {
 async fn too_many_waiting_requests_fail_at_once() {
     let server = Server::new().await;
     let mut client = client();
-    for call in 0..=WAITING_MAX as u64 {
+    for call in 0..=PENDING_REQUESTS_MAX as u64 {
         client.send(call, &server.peer(), vote(false));
     }
-    let last = WAITING_MAX as u64;
+    let last = PENDING_REQUESTS_MAX as u64;
     assert_eq!(client.fault(last).await, CallFault::Silent);
     // After a response another one may wait.
     let mut serving = server.open().await;
@@ -91,7 +91,7 @@ async fn bootstrap_connection_that_serves_no_fetch_is_replaced_without_a_lost_re
 
 #[tokio::test]
 async fn this_node_is_never_called() {
-    let resolve: Resolve = Arc::new(|host, _| panic!("{host} is looked up"));
+    let resolve: LookupFn = Arc::new(|host, _| panic!("{host} is looked up"));
     let mut client = Client::new(settings(), Resolver::new(resolve));
     let own = Peer {
         name: PeerName::Node(NodeId(1)),

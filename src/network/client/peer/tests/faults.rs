@@ -155,7 +155,7 @@ async fn response_without_a_request_closes_a_kept_connection() {
 
 #[tokio::test]
 async fn failed_lookups_are_temporary_errors() {
-    let resolve: Resolve = Arc::new(|host, _| {
+    let resolve: LookupFn = Arc::new(|host, _| {
         Box::pin(async move {
             match &*host {
                 "empty" => Ok(vec![]),
@@ -180,7 +180,7 @@ async fn failed_lookups_are_temporary_errors() {
 async fn resolver_that_hangs_is_called_once() {
     let lookups = Arc::new(std::sync::atomic::AtomicUsize::new(0));
     let count = Arc::clone(&lookups);
-    let resolve: Resolve = Arc::new(move |_, _| {
+    let resolve: LookupFn = Arc::new(move |_, _| {
         count.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         Box::pin(std::future::pending())
     });

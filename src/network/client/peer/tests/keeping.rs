@@ -27,7 +27,7 @@ async fn lost_node_is_reported_once_until_it_is_back() {
     let (peer, address) = (server.peer(), server.address);
     let tried = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&tried);
-    let resolve: Resolve = Arc::new(move |_, _| {
+    let resolve: LookupFn = Arc::new(move |_, _| {
         count.fetch_add(1, Ordering::Relaxed);
         Box::pin(async move { Ok(vec![address]) })
     });
@@ -118,7 +118,7 @@ async fn host_is_resolved_for_every_connection() {
     let (first, second) = (Server::new().await, Server::new().await);
     let addresses = [first.address, second.address];
     let calls = AtomicUsize::new(0);
-    let resolve: Resolve = Arc::new(move |host, _| {
+    let resolve: LookupFn = Arc::new(move |host, _| {
         assert_eq!(host, "kafka.example");
         let address = addresses[calls.fetch_add(1, Ordering::Relaxed)];
         Box::pin(async move { Ok(vec![address]) })
@@ -146,7 +146,7 @@ async fn all_addresses_of_a_host_are_tried() {
     let (gone, server) = (Server::new().await, Server::new().await);
     let addresses = vec![gone.address, server.address];
     drop(gone);
-    let resolve: Resolve = Arc::new(move |_, _| {
+    let resolve: LookupFn = Arc::new(move |_, _| {
         let addresses = addresses.clone();
         Box::pin(async move { Ok(addresses) })
     });

@@ -14,8 +14,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
-use super::connector::WAITING_MAX;
-use super::resolver::Resolve;
+use super::connector::PENDING_REQUESTS_MAX;
+use super::resolver::LookupFn;
 use super::*;
 use crate::wire::frame::HeaderStart;
 

@@ -7,7 +7,7 @@ use kraftd_core::types::NodeId;
 use proptest::prelude::*;
 use tokio::time::Instant;
 
-pub(super) use crate::client::peer::protocol::{FRAME_BYTES_MAX, Protocol, Received, frame_length};
+pub(super) use crate::client::peer::protocol::{FRAME_BYTES_MAX, Protocol, ReceivedFrame, frame_length};
 use crate::client::peer::*;
 use crate::wire::raft::client_requests;
 use crate::wire::raft::client_responses::Garbage;
@@ -36,7 +36,7 @@ fn frame(correlation: i32, flexible: bool, body: &[u8]) -> Bytes {
 fn open(key: i16, max: i16) -> Protocol {
     let mut protocol = Protocol::new("raft-client-1".to_owned(), Instant::now());
     let received = protocol.receive(frame(0, false, &ranges(key, max)));
-    assert!(matches!(received, Ok(Received::Open { .. })));
+    assert!(matches!(received, Ok(ReceivedFrame::Open { .. })));
     protocol
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn exchanged(
     let sent = protocol.send(CallId(9), request, Instant::now());
     sent.expect("it is supported");
     match protocol.receive(frame(1, version >= api.flexible_since, body))? {
-        Received::Response(call, answer) => {
+        ReceivedFrame::Response(call, answer) => {
             assert_eq!((call, protocol.waiting()), (CallId(9), 0));
             Ok(answer)
         }

@@ -201,7 +201,7 @@ fn responses_to_epochs_are_encoded_in_every_version() {
     };
     for version in 0..=1 {
         let begin = received(&responses::quorum_epoch(&response, version), version);
-        let is_marked = local_status::is_marked(&begin.unknown_tagged_fields);
+        let is_marked = local_status::has_tag(&begin.unknown_tagged_fields);
         assert_eq!(is_marked, version >= 1);
         assert_eq!(begin.topics[0].partitions[0].error_code, 74);
 
