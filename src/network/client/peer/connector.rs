@@ -19,7 +19,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::buffers::{reserve, take_frame, write};
-use super::demand::{Address, ConnectorState, QueuedRequest, address};
+use super::connector_state::{Address, ConnectorState, QueuedRequest, address};
 use super::dial::{self, ReadyStream};
 use super::errors::{PeerError, response_timeout, unresponsive_port};
 use super::login::authenticate;

@@ -21,7 +21,7 @@
 mod buffers;
 pub(super) mod connection;
 mod connector;
-mod demand;
+mod connector_state;
 mod describe;
 mod detour;
 pub(super) mod dial;
