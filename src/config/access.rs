@@ -19,7 +19,7 @@ pub fn describe(path: &Path, error: &io::Error) -> String {
 /// Names the user of this process, and owner and mode of `path`. If `path` is missing or hidden, or
 /// permits everything itself, the cause is a directory above it: that one is named instead.
 pub fn explain(path: &Path) -> String {
-    let own = identity(geteuid().as_raw(), getegid().as_raw());
+    let own = describe_user(geteuid().as_raw(), getegid().as_raw());
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
 
     // Of the nearest two paths that exist, blame the first that denies something.
@@ -37,14 +37,14 @@ pub fn explain(path: &Path) -> String {
     format!(
         "this process runs as {own}, and {} belongs to {} with mode {:04o}",
         path.display(),
-        identity(metadata.uid(), metadata.gid()),
+        describe_user(metadata.uid(), metadata.gid()),
         metadata.mode() & 0o7777
     )
 }
 
 /// Describes a user and a group by their ids, and by the user's name if there is one. Users of
 /// containers often have no name.
-fn identity(uid: u32, gid: u32) -> String {
+fn describe_user(uid: u32, gid: u32) -> String {
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     match user_name(&users, uid) {
         Some(name) => format!("{name} (uid={uid} gid={gid})"),

@@ -11,11 +11,11 @@ use super::listeners::ParsedEndpoint;
 use super::model::{Config, Endpoint, Listener, MetadataLog, Quorum, Secret, Snapshots, Sockets};
 use super::names::{AUTHORIZER, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START};
 use super::redaction::Redaction;
-use super::review::Facts;
+use super::review::ParsedConfigs;
 use super::values::Values;
 use super::{authorizer, limits};
 
-pub(crate) fn config(values: &Values, facts: Facts) -> Config {
+pub(crate) fn build_config(values: &Values, facts: ParsedConfigs) -> Config {
     let names = values.list(CONTROLLER_NAMES).unwrap_or_default();
     let log_dirs = log_dirs(values);
     let metadata_log_dir = values.text("metadata.log.dir").map(PathBuf::from);
@@ -28,22 +28,22 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
     Config {
         node_id,
         listeners: listeners.collect(),
-        advertised_listeners: advertised(node_id, names, &facts),
+        advertised_listeners: advertised_listeners(node_id, names, &facts),
         controller_listener_names: names.to_vec(),
-        early_start_listeners: early_start(values, names, &facts),
+        early_start_listeners: early_start_listeners(values, names, &facts),
         metadata_log_dir: metadata_log_dir
             .or_else(|| log_dirs.first().cloned())
             .unwrap_or_default(),
         log_dirs,
-        quorum: quorum(values, &facts),
-        metadata_log: metadata_log(values),
-        snapshots: snapshots(values),
+        quorum: quorum_config(values, &facts),
+        metadata_log: metadata_log_config(values),
+        snapshots: snapshot_config(values),
         unstable_features: values.boolean("unstable.feature.versions.enable"),
         token_secret: values
             .text("delegation.token.secret.key")
             .map(|text| Secret(text.to_owned())),
-        authorizer: authorizer::of(values),
-        sockets: sockets(values),
+        authorizer: authorizer::from_values(values),
+        sockets: socket_config(values),
         create_topic_rules: facts.create_topic,
         alter_config_rules: facts.alter_config,
         originals: values
@@ -59,7 +59,7 @@ pub(crate) fn config(values: &Values, facts: Facts) -> Config {
 }
 
 /// The listeners that open before the ACLs are loaded. Without an authorizer, none has to wait.
-fn early_start(values: &Values, names: &[String], facts: &Facts) -> BTreeSet<String> {
+fn early_start_listeners(values: &Values, names: &[String], facts: &ParsedConfigs) -> BTreeSet<String> {
     let all = facts.listeners.iter().map(|listener| &listener.name);
     if values.text(AUTHORIZER).unwrap_or_default() == "" {
         return all.cloned().collect();
@@ -80,8 +80,8 @@ fn log_dirs(values: &Values) -> Vec<PathBuf> {
     dirs
 }
 
-/// The number of a config whose rule allows no negative one.
-fn unsigned<T: TryFrom<i64> + Default>(values: &Values, key: &str) -> T {
+/// The value of a numeric config that must not be negative; 0 if it is out of range.
+fn unsigned_value<T: TryFrom<i64> + Default>(values: &Values, key: &str) -> T {
     T::try_from(values.number(key)).unwrap_or_default()
 }
 
@@ -119,7 +119,7 @@ fn listener(values: &Values, names: &[String], written: &ParsedEndpoint) -> List
 /// The endpoint that peers use for each controller listener. As in Java, it is the advertised one
 /// if there is one, else the listener's own. Where the first listener has no host, the address
 /// comes from `controller.quorum.voters`.
-fn advertised(node_id: NodeId, names: &[String], facts: &Facts) -> Vec<Endpoint> {
+fn advertised_listeners(node_id: NodeId, names: &[String], facts: &ParsedConfigs) -> Vec<Endpoint> {
     let mut endpoints = Vec::new();
     for (index, name) in names.iter().enumerate() {
         let upper = name.to_uppercase();
@@ -147,8 +147,8 @@ fn advertised(node_id: NodeId, names: &[String], facts: &Facts) -> Vec<Endpoint>
     endpoints
 }
 
-fn quorum(values: &Values, facts: &Facts) -> Quorum {
-    let key = |name: &str| unsigned(values, &format!("controller.quorum.{name}"));
+fn quorum_config(values: &Values, facts: &ParsedConfigs) -> Quorum {
+    let key = |name: &str| unsigned_value(values, &format!("controller.quorum.{name}"));
     Quorum {
         voters: facts.voters.clone(),
         bootstrap_servers: facts.servers.clone(),
@@ -164,7 +164,7 @@ fn quorum(values: &Values, facts: &Facts) -> Quorum {
     }
 }
 
-fn metadata_log(values: &Values) -> MetadataLog {
+fn metadata_log_config(values: &Values) -> MetadataLog {
     let internal = values.number_of("internal.metadata.log.segment.bytes");
     let segment_bytes = internal.unwrap_or_else(|| values.number("metadata.log.segment.bytes"));
     MetadataLog {
@@ -174,10 +174,10 @@ fn metadata_log(values: &Values) -> MetadataLog {
     }
 }
 
-fn snapshots(values: &Values) -> Snapshots {
-    let interval: u64 = unsigned(values, "metadata.log.max.snapshot.interval.ms");
+fn snapshot_config(values: &Values) -> Snapshots {
+    let interval: u64 = unsigned_value(values, "metadata.log.max.snapshot.interval.ms");
     Snapshots {
-        record_bytes_between: unsigned(values, "metadata.log.max.record.bytes.between.snapshots"),
+        record_bytes_between: unsigned_value(values, "metadata.log.max.record.bytes.between.snapshots"),
         interval_ms: (interval > 0).then_some(interval),
         retention_bytes: values.number("metadata.max.retention.bytes"),
         retention_ms: values.number("metadata.max.retention.ms"),
@@ -186,26 +186,26 @@ fn snapshots(values: &Values) -> Snapshots {
     }
 }
 
-fn sockets(values: &Values) -> Sockets {
-    let buffer = |key: &str| Some(unsigned::<u32>(values, key)).filter(|bytes| *bytes > 0);
-    let queued_bytes: u64 = unsigned(values, "queued.max.request.bytes");
+fn socket_config(values: &Values) -> Sockets {
+    let buffer = |key: &str| Some(unsigned_value::<u32>(values, key)).filter(|bytes| *bytes > 0);
+    let queued_bytes: u64 = unsigned_value(values, "queued.max.request.bytes");
     let overrides = values.text("max.connections.per.ip.overrides");
     let overrides = limits::overrides(overrides.unwrap_or_default()).unwrap_or_default();
 
     Sockets {
-        request_bytes_max: unsigned(values, "socket.request.max.bytes"),
-        queued_requests_max: unsigned(values, "queued.max.requests"),
+        request_bytes_max: unsigned_value(values, "socket.request.max.bytes"),
+        queued_requests_max: unsigned_value(values, "queued.max.requests"),
         queued_request_bytes_max: (queued_bytes > 0).then_some(queued_bytes),
-        connections_max: unsigned(values, "max.connections"),
-        connections_per_ip_max: unsigned(values, "max.connections.per.ip"),
+        connections_max: unsigned_value(values, "max.connections"),
+        connections_per_ip_max: unsigned_value(values, "max.connections.per.ip"),
         connections_per_ip_overrides: BTreeMap::from_iter(overrides),
-        connection_rate_max: unsigned(values, "max.connection.creation.rate"),
+        connection_rate_max: unsigned_value(values, "max.connection.creation.rate"),
         idle_ms_max: u64::try_from(values.number("connections.max.idle.ms")).ok(),
-        failed_authentication_delay_ms: unsigned(
+        failed_authentication_delay_ms: unsigned_value(
             values,
             "connection.failed.authentication.delay.ms",
         ),
-        backlog: unsigned(values, "socket.listen.backlog.size"),
+        backlog: unsigned_value(values, "socket.listen.backlog.size"),
         send_buffer_bytes: buffer("socket.send.buffer.bytes"),
         receive_buffer_bytes: buffer("socket.receive.buffer.bytes"),
     }

@@ -8,25 +8,25 @@ use kraftd_core::types::quote;
 use super::finding::Severity;
 use super::model::{Authorizer, Role, SecurityProtocol};
 use super::names::AUTHORIZER;
-use super::review::Review;
+use super::review::ConfigChecker;
 use super::values::Values;
 
 pub(crate) const SUPER_USERS: &str = "super.users";
-const ANONYMOUS: &str = "User:ANONYMOUS";
-const CLIENT_AUTH: &str = "ssl.client.auth";
+const ANONYMOUS_PRINCIPAL: &str = "User:ANONYMOUS";
+const CLIENT_AUTH_CONFIG: &str = "ssl.client.auth";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 /// Kafka's own authorizer, which kraftd has built in.
-pub(crate) const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(crate) const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// The authorizer of clusters with ZooKeeper.
 const ZOOKEEPER_AUTHORIZER: &str = "kafka.security.authorizer.AclAuthorizer";
 
-impl Review<'_> {
+impl ConfigChecker<'_> {
     /// Rejects classes that kraftd does not know: to ignore one would open the cluster.
-    pub(crate) fn authorizer(&mut self) {
-        let use_standard = format!("use {STANDARD}");
+    pub(crate) fn check_authorizer(&mut self) {
+        let use_standard = format!("use {STANDARD_AUTHORIZER}");
         match self.values.text(AUTHORIZER).unwrap_or_default() {
-            STANDARD => self.check_standard_authorizer(),
+            STANDARD_AUTHORIZER => self.check_standard_authorizer(),
             "" => {
                 for key in [SUPER_USERS, ALLOW_EVERYONE] {
                     if self.values.is_set(key) {
@@ -87,16 +87,16 @@ impl Review<'_> {
             return;
         };
 
-        let listener_key = listener_prefix(&first.name) + CLIENT_AUTH;
+        let listener_key = listener_prefix(&first.name) + CLIENT_AUTH_CONFIG;
         let listener_value = self.values.raw(&listener_key).map(str::trim);
-        let client_auth = listener_value.or_else(|| self.values.text(CLIENT_AUTH));
+        let client_auth = listener_value.or_else(|| self.values.text(CLIENT_AUTH_CONFIG));
         let is_anonymous = match first.protocol {
             SecurityProtocol::Plaintext => true,
             SecurityProtocol::Ssl => client_auth == Some("none"),
             SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => false,
         };
 
-        let is_named = |user: &String| user.starts_with("User:") && user != ANONYMOUS;
+        let is_named = |user: &String| user.starts_with("User:") && user != ANONYMOUS_PRINCIPAL;
         let is_open = allows_everyone(self.values);
         let effect = if is_open {
             &format!(
@@ -107,7 +107,7 @@ impl Review<'_> {
             "are denied unless an ACL allows them"
         };
 
-        if is_anonymous && !users.contains(ANONYMOUS) {
+        if is_anonymous && !users.contains(ANONYMOUS_PRINCIPAL) {
             let rule = format!(
                 "does not contain User:ANONYMOUS, the principal of brokers and controllers on the \
                  listener {}: they {effect}",
@@ -130,8 +130,8 @@ impl Review<'_> {
 }
 
 /// The authorizer of a valid configuration.
-pub(crate) fn of(values: &Values) -> Option<Authorizer> {
-    (values.text(AUTHORIZER) == Some(STANDARD)).then(|| Authorizer {
+pub(crate) fn from_values(values: &Values) -> Option<Authorizer> {
+    (values.text(AUTHORIZER) == Some(STANDARD_AUTHORIZER)).then(|| Authorizer {
         super_users: super_users(values),
         allow_everyone_if_no_acl_found: allows_everyone(values),
     })
@@ -152,10 +152,10 @@ fn super_users(values: &Values) -> BTreeSet<String> {
 #[cfg(test)]
 mod tests {
     use super::super::tests::{load_lines, texts};
-    use super::STANDARD;
+    use super::STANDARD_AUTHORIZER;
 
     fn is_warned(lines: &[&str], words: &str) -> bool {
-        let class = format!("authorizer.class.name={STANDARD}");
+        let class = format!("authorizer.class.name={STANDARD_AUTHORIZER}");
         let lines: Vec<&str> = lines.iter().copied().chain([class.as_str()]).collect();
         texts(&load_lines(&lines).unwrap().warnings).contains(words)
     }

@@ -13,12 +13,12 @@ use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, INTER_BROKER, INTER_BROKER_PROTOCOL, LISTENERS,
     PROTOCOL_MAP, ROLES, SERVERS, VOTERS,
 };
-use super::review::{Facts, Purpose, Review};
+use super::review::{ParsedConfigs, Purpose, ConfigChecker};
 use super::values::Values;
-use super::voters::{self, WILDCARD};
+use super::voters::{self, WILDCARD_HOST};
 
-/// The refusal of a static config that belongs to a node with only the broker role.
-pub(crate) fn broker_file(values: &Values) -> Option<Finding> {
+/// An error if the static config is that of a broker, which kraftd cannot run.
+pub(crate) fn refuse_broker_config(values: &Values) -> Option<Finding> {
     let (severity, rule, fix) = match values.list(ROLES) {
         Some([role]) if role == "broker" => (
             Severity::Unsupported,
@@ -36,47 +36,47 @@ pub(crate) fn broker_file(values: &Values) -> Option<Finding> {
     Some(values.finding(severity, ROLES, rule, fix))
 }
 
-impl<'a> Review<'a> {
+impl<'a> ConfigChecker<'a> {
     /// Runs the checks that apply to the roles of the node.
     pub(crate) fn run(
         purpose: Purpose,
         values: &'a Values,
         findings: &'a mut Vec<Finding>,
-    ) -> Facts {
+    ) -> ParsedConfigs {
         let mut review = Self {
             purpose,
             values,
             listener_names: values.list(CONTROLLER_NAMES).unwrap_or_default(),
             findings,
-            facts: Facts::default(),
+            facts: ParsedConfigs::default(),
         };
 
-        review.roles();
-        review.identity();
-        review.quorum();
+        review.check_roles();
+        review.check_node_id();
+        review.check_quorum();
 
         // These checks compare listeners, so they need valid endpoints.
-        if review.endpoints() {
-            review.controller_listeners();
-            review.own_voter_port();
-            review.broker_listeners();
-            review.inter_broker();
-            review.early_start();
+        if review.check_endpoints() {
+            review.check_controller_listeners();
+            review.check_local_voter_port();
+            review.check_broker_listeners();
+            review.check_inter_broker_listener();
+            review.check_early_start();
         }
 
-        review.authorizer();
-        review.broker_client();
-        review.limits();
+        review.check_authorizer();
+        review.check_broker_client();
+        review.check_limits();
         review.facts.create_topic = review.read_create_topic_rules();
         review.facts.alter_config = review.read_alter_config_rules();
-        review.exposure();
-        review.overridden();
+        review.check_exposure();
+        review.check_overridden();
 
         // The HTTP listener has configs of TLS with its own prefix.
-        review.facts.http = listeners::http(values);
-        review.plain_keys();
-        review.prefixed_keys();
-        review.slips();
+        review.facts.http = listeners::http_endpoint(values);
+        review.check_unprefixed_configs();
+        review.check_prefixed_configs();
+        review.check_typos();
         review.facts
     }
 
@@ -92,13 +92,13 @@ impl<'a> Review<'a> {
             values,
             listener_names,
             findings,
-            facts: Facts::default(),
+            facts: ParsedConfigs::default(),
         };
 
-        review.authorizer();
-        review.broker_client();
-        review.useful_numbers();
-        review.limits();
+        review.check_authorizer();
+        review.check_broker_client();
+        review.check_minimums();
+        review.check_limits();
 
         // The configs of TLS and SASL are checked when the client loads them. Until then only their
         // names and types count, as on a listener that uses neither.
@@ -109,14 +109,14 @@ impl<'a> Review<'a> {
             protocol: SecurityProtocol::Plaintext,
         });
         review.facts.listeners = prefixes.collect();
-        review.facts.http = listeners::http(values);
-        review.plain_keys();
-        review.prefixed_keys();
-        review.slips();
+        review.facts.http = listeners::http_endpoint(values);
+        review.check_unprefixed_configs();
+        review.check_prefixed_configs();
+        review.check_typos();
     }
 
     /// Checks the name of the brokers' listener to which kraftd connects as a client.
-    fn broker_client(&mut self) {
+    fn check_broker_client(&mut self) {
         let controllers = self.listener_names;
         let (key, rule) = match self.values.text(BROKER_CLIENT_LISTENER) {
             None if self.values.is_set(BROKER_CLIENT_CONFIG) => (
@@ -130,7 +130,7 @@ impl<'a> Review<'a> {
             Some(name) if controllers.iter().any(|own| own.eq_ignore_ascii_case(name)) => {
                 (BROKER_CLIENT_LISTENER, "is a controller listener")
             }
-            Some(name) => return self.broker_client_listener(name),
+            Some(name) => return self.check_broker_listener_is_mapped(name),
             None => return,
         };
 
@@ -140,7 +140,7 @@ impl<'a> Review<'a> {
 
     /// Warns if the protocol map lacks the brokers' listener `name`. A map without any listener of
     /// the brokers causes no warning, since a controller does not need them.
-    fn broker_client_listener(&mut self, name: &str) {
+    fn check_broker_listener_is_mapped(&mut self, name: &str) {
         let controllers = self.listener_names;
         let is_of_brokers = |listed: &String| {
             !controllers
@@ -158,7 +158,7 @@ impl<'a> Review<'a> {
         }
     }
 
-    fn roles(&mut self) {
+    fn check_roles(&mut self) {
         let roles = self.values.list(ROLES).unwrap_or_default();
         let role = |role: &String| match role.as_str() {
             "broker" => Role::Broker,
@@ -174,7 +174,7 @@ impl<'a> Review<'a> {
         }
     }
 
-    fn identity(&mut self) {
+    fn check_node_id(&mut self) {
         let node = self.values.number_of("node.id");
         if node.is_some() && node != self.values.number_of("broker.id") {
             let rule = "must equal node.id when both are set";
@@ -184,7 +184,7 @@ impl<'a> Review<'a> {
     }
 
     /// Parses the voters and the bootstrap servers, and checks them against each other.
-    fn quorum(&mut self) {
+    fn check_quorum(&mut self) {
         let findings_before = self.findings.len();
         let entries = self.values.list(VOTERS).unwrap_or_default();
         match voters::parse(entries) {
@@ -209,8 +209,8 @@ impl<'a> Review<'a> {
             self.error(SERVERS, rule, fix);
         }
 
-        self.own_voter();
-        self.other_voters();
+        self.check_local_voter();
+        self.check_voter_addresses();
 
         if entries.len() > self.facts.voters.len() {
             let rule = "has a duplicate id; the last entry is used";
@@ -225,7 +225,7 @@ impl<'a> Review<'a> {
     }
 
     /// Checks that a static quorum contains this node if it is a controller, and not otherwise.
-    fn own_voter(&mut self) {
+    fn check_local_voter(&mut self) {
         let Some(node) = self.values.number_of("node.id") else {
             return;
         };
@@ -251,7 +251,7 @@ impl<'a> Review<'a> {
 
     /// Checks that this node's entry among the voters has the port of its listener. A mismatch is
     /// only a warning, because a proxy or a container may forward the port.
-    fn own_voter_port(&mut self) {
+    fn check_local_voter_port(&mut self) {
         let own = self.values.number_of("node.id");
         let mut voters = self.facts.voters.iter();
         let voter = voters.find(|(id, _)| own == Some(i64::from(id.0)));
@@ -278,7 +278,7 @@ impl<'a> Review<'a> {
     }
 
     /// Reports voter addresses that no peer can use, and an even number of voters.
-    fn other_voters(&mut self) {
+    fn check_voter_addresses(&mut self) {
         let own = self.values.number_of("node.id");
         let is_own = |id: NodeId| own == Some(i64::from(id.0));
 
@@ -286,7 +286,7 @@ impl<'a> Review<'a> {
         let mut found = Vec::new();
         for (id, address) in &self.facts.voters {
             let lacks_port = address.port == 0 && !is_own(*id);
-            if address.host == WILDCARD {
+            if address.host == WILDCARD_HOST {
                 let rule = "has the host 0.0.0.0, to which no peer can connect".to_owned();
                 found.push((Severity::Error, rule));
             } else if id.0 < 0 || address.host.is_empty() || lacks_port {
@@ -313,8 +313,9 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// Parses the endpoints. Returns false after an error.
-    fn endpoints(&mut self) -> bool {
+    /// Parses and checks the protocol map, `listeners` and `advertised.listeners`. Returns false if
+    /// one of them is invalid.
+    fn check_endpoints(&mut self) -> bool {
         match listeners::protocol_map(self.values) {
             Ok(map) => self.facts.protocols = map,
             Err(error) => {
@@ -324,14 +325,14 @@ impl<'a> Review<'a> {
             }
         }
 
-        if self.unknown_controller_listener() {
+        if self.report_unknown_controller_listener() {
             return false;
         }
 
         let findings_before = self.findings.len();
         self.facts.listeners = self.parse_endpoints(LISTENERS);
         self.facts.advertised = self.parse_endpoints(ADVERTISED);
-        if let Err(error) = listeners::distinct_ports(&self.facts.listeners) {
+        if let Err(error) = listeners::check_distinct_ports(&self.facts.listeners) {
             self.refuse(LISTENERS, &error, "give each listener its own port");
         }
         self.findings.len() == findings_before
@@ -348,7 +349,7 @@ impl<'a> Review<'a> {
             }
         };
 
-        if let Err(error) = listeners::distinct_names(&list) {
+        if let Err(error) = listeners::check_distinct_names(&list) {
             self.refuse(key, &error, "give each listener its own name");
         }
         if let Some(endpoint) = list
@@ -358,7 +359,7 @@ impl<'a> Review<'a> {
             let rule = format!("has port {}, but ports are from 0 to 65535", endpoint.port);
             self.error(key, &rule, "correct the port");
         }
-        let is_wildcard = |parsed: &ParsedEndpoint| parsed.host.as_deref() == Some(WILDCARD);
+        let is_wildcard = |parsed: &ParsedEndpoint| parsed.host.as_deref() == Some(WILDCARD_HOST);
         if key == ADVERTISED && list.iter().any(is_wildcard) {
             let rule = "has the host 0.0.0.0, to which no peer can connect";
             let fix = "advertise a host or address that others can reach";
@@ -368,14 +369,14 @@ impl<'a> Review<'a> {
     }
 
     /// Checks the listeners of a node with the controller role.
-    fn controller_listeners(&mut self) {
+    fn check_controller_listeners(&mut self) {
         if !self.has_role(Role::Controller) || self.listener_names.is_empty() {
             return;
         }
 
         let names = self.listener_names;
-        if let Some(name) = names.iter().find(|name| !self.listens(name)) {
-            self.not_a_listener(name);
+        if let Some(name) = names.iter().find(|name| !self.has_listener(name)) {
+            self.report_undefined_listener(name);
         }
 
         // Only a combined node has listeners for clients too.
@@ -392,7 +393,7 @@ impl<'a> Review<'a> {
     }
 
     /// Reports that `listeners` lacks the controller listener `name`.
-    fn not_a_listener(&mut self, name: &str) {
+    fn report_undefined_listener(&mut self, name: &str) {
         let upper = name.to_uppercase();
         let case = if upper == name {
             ""
@@ -410,12 +411,12 @@ impl<'a> Review<'a> {
     /// Reports a controller listener that `listeners` does not have. Without a protocol map the
     /// protocols follow from these names, so a misspelled name would otherwise be reported as a
     /// listener without a protocol.
-    fn unknown_controller_listener(&mut self) -> bool {
+    fn report_unknown_controller_listener(&mut self) -> bool {
         if self.values.is_set(PROTOCOL_MAP) || !self.has_role(Role::Controller) {
             return false;
         }
 
-        // The parser of the endpoints judges an entry of any other form.
+        // A malformed entry of `listeners` is reported later, when the endpoints are parsed.
         let entries = self.values.list(LISTENERS).unwrap_or_default();
         if !entries.iter().all(|entry| listeners::is_well_formed(entry)) {
             return false;
@@ -427,22 +428,22 @@ impl<'a> Review<'a> {
         };
         let unknown = self.listener_names.iter().find(|name| !is_listener(name));
         if let Some(name) = unknown {
-            self.not_a_listener(name);
+            self.report_undefined_listener(name);
         }
         unknown.is_some()
     }
 
-    fn listens(&self, name: &str) -> bool {
+    fn has_listener(&self, name: &str) -> bool {
         self.facts.listeners.iter().any(|own| own.name == name)
     }
 
     /// Checks the listeners of a node with the broker role, for `format` and `info`.
-    fn broker_listeners(&mut self) {
+    fn check_broker_listeners(&mut self) {
         if !self.has_role(Role::Broker) {
             return;
         }
         if !self.has_role(Role::Controller) {
-            self.controllers_of_a_broker();
+            self.check_controller_names_on_broker();
         }
 
         let advertised = match self.values.list(ADVERTISED) {
@@ -458,16 +459,16 @@ impl<'a> Review<'a> {
             let fix = "add a listener that controller.listener.names does not contain";
             self.error(ADVERTISED, rule, fix);
         }
-        if let Some(name) = clients.iter().find(|name| !self.listens(name)) {
+        if let Some(name) = clients.iter().find(|name| !self.has_listener(name)) {
             let rule = format!("has {}, which is not defined in listeners", quote(name));
             self.error(ADVERTISED, &rule, "remove it, or add it to listeners");
         }
     }
 
     /// Checks `controller.listener.names` of a broker, which only connects to these listeners.
-    fn controllers_of_a_broker(&mut self) {
+    fn check_controller_names_on_broker(&mut self) {
         let names = self.listener_names;
-        if let Some(name) = names.iter().find(|name| self.listens(name)) {
+        if let Some(name) = names.iter().find(|name| self.has_listener(name)) {
             let rule = format!("has {}, which is a listener of this broker", quote(name));
             let fix = "remove it from listeners: only controllers open a controller listener";
             self.error(CONTROLLER_NAMES, &rule, fix);
@@ -488,7 +489,7 @@ impl<'a> Review<'a> {
 
     /// Checks the configs of the inter-broker listener. A controller never uses them, so they are
     /// an error only for a broker.
-    fn inter_broker(&mut self) {
+    fn check_inter_broker_listener(&mut self) {
         let severity = if self.has_role(Role::Broker) {
             Severity::Error
         } else {
@@ -512,11 +513,11 @@ impl<'a> Review<'a> {
                 self.find(Severity::Note, INTER_BROKER, rule, fix);
             }
         }
-        self.inter_broker_mechanism(severity, name);
+        self.check_inter_broker_mechanism(severity, name);
     }
 
     /// Checks that an inter-broker listener with SASL enables the mechanism that brokers use on it.
-    fn inter_broker_mechanism(&mut self, severity: Severity, name: Option<String>) {
+    fn check_inter_broker_mechanism(&mut self, severity: Severity, name: Option<String>) {
         const MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 
         let protocols = &self.facts.protocols;

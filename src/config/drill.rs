@@ -23,7 +23,7 @@ const LOG_DIRS: &str = "log.dirs";
 const LOG_DIR: &str = "log.dir";
 
 /// The properties that describe the real node, or lead to other real nodes.
-const IGNORED_KEYS: [&str; 9] = [
+const IGNORED_CONFIGS: [&str; 9] = [
     "broker.id",
     LOG_DIR,
     SERVERS,
@@ -41,7 +41,7 @@ pub(crate) fn isolate(pairs: &mut Pairs, origins: &PropertyOrigins) -> Option<Fi
     let (dir_key, dir) = metadata_log_dir(pairs)?;
     let node_id = drill_voter(Path::new(&dir))?;
 
-    pairs.retain(|key, _| !IGNORED_KEYS.contains(&key.as_str()));
+    pairs.retain(|key, _| !IGNORED_CONFIGS.contains(&key.as_str()));
 
     // The file's HTTP port is that of the real controller, whose monitoring must not read a drill.
     let http_origin = origins.get(HTTP_LISTENER);
@@ -81,7 +81,7 @@ fn list(pairs: &Pairs, key: &str) -> Vec<String> {
     split_list(pairs.get(key).map_or("", |entry| &entry.text))
 }
 
-/// The metadata log directory, after the key that sets it.
+/// The name of the config that sets the metadata log directory, and that directory.
 fn metadata_log_dir(pairs: &Pairs) -> Option<(&'static str, String)> {
     if let Some(entry) = pairs.get(METADATA_LOG_DIR) {
         return Some((METADATA_LOG_DIR, entry.text.trim().to_owned()));

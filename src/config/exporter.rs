@@ -14,7 +14,7 @@ use super::unknown::REPORTER_LISTENER as LISTENER;
 use super::values::Values;
 use super::yaml::{self, Node};
 
-const AGENT: &str = "-javaagent";
+const AGENT_OPTION: &str = "-javaagent";
 const JMX_PORT: &str = "com.sun.management.jmxremote.port";
 
 /// The parts of `-javaagent:JAR=[HOST:]PORT:FILE`.
@@ -38,21 +38,22 @@ pub fn is_exporter(argument: &str) -> bool {
     Agent::parse("", argument).is_some()
 }
 
-/// The plugin's address that kraftd's HTTP listener takes over. Each other one gets a finding.
-/// Agents count only if kraftd runs under the name `java`: `KAFKA_OPTS` may be meant for a broker.
+/// Finds the address of a Java metrics plugin that kraftd's HTTP listener takes over, and adds a
+/// finding for each other such address. A `-javaagent` counts only if kraftd runs under the name
+/// `java`, because `KAFKA_OPTS` may be meant for a broker.
 pub(crate) fn find(
     values: &Values,
     jvm: &Options,
     is_java: bool,
     findings: &mut Vec<Finding>,
 ) -> Option<Exporter> {
-    findings.extend(remote_jmx(jvm, is_java));
+    findings.extend(check_remote_jmx(jvm, is_java));
 
-    let reporter = reporter(values).map(|exporter| (exporter, None));
+    let reporter = strimzi_reporter(values).map(|exporter| (exporter, None));
     let agents = agents(jvm).map(Agent::exporter);
     let mut served = None;
     for (exporter, obstacle) in reporter.into_iter().chain(agents) {
-        let is_optional = exporter.origin == AGENT && !is_java;
+        let is_optional = exporter.origin == AGENT_OPTION && !is_java;
         let mut fix = format!("set {HTTP_LISTENER} to an address, and let Prometheus scrape it");
         let is_lost = obstacle.is_some() && !values.is_set(HTTP_LISTENER);
 
@@ -85,7 +86,7 @@ pub(crate) fn find(
 }
 
 /// The address of Strimzi's metrics reporter, if the static config enables it.
-fn reporter(values: &Values) -> Option<Exporter> {
+fn strimzi_reporter(values: &Values) -> Option<Exporter> {
     let mut classes = values.list("metric.reporters")?.iter();
     classes.find(|class| class.starts_with("io.strimzi.kafka.metrics."))?;
 
@@ -98,7 +99,7 @@ fn reporter(values: &Values) -> Option<Exporter> {
     is_enabled.then_some(exporter)
 }
 
-fn remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {
+fn check_remote_jmx(jvm: &Options, is_java: bool) -> Option<Finding> {
     let port = jvm.property(JMX_PORT)?;
     let severity = if is_java {
         Severity::Warning
@@ -138,7 +139,7 @@ impl<'a> Agent<'a> {
     /// them.
     fn exporter(self) -> (Exporter, Option<String>) {
         let exporter = Exporter {
-            origin: AGENT,
+            origin: AGENT_OPTION,
             address: format!("http://{}:{}", self.host, self.port),
         };
 

@@ -2,15 +2,15 @@
 
 use kraftd_core::types::quote;
 
-use super::authorizer::{STANDARD, SUPER_USERS};
+use super::authorizer::{STANDARD_AUTHORIZER, SUPER_USERS};
 use super::finding::Severity;
 use super::listeners::ParsedEndpoint;
 use super::model::{Role, SecurityProtocol};
 use super::names::{AUTHORIZER, EARLY_START, LISTENERS};
-use super::review::Review;
+use super::review::ConfigChecker;
 
-impl Review<'_> {
-    pub(crate) fn early_start(&mut self) {
+impl ConfigChecker<'_> {
+    pub(crate) fn check_early_start(&mut self) {
         let Some(early) = self.values.list(EARLY_START) else {
             return;
         };
@@ -72,7 +72,7 @@ impl Review<'_> {
 
     /// Reports controller listeners that other machines can reach without encryption or without an
     /// authorizer.
-    pub(crate) fn exposure(&mut self) {
+    pub(crate) fn check_exposure(&mut self) {
         if !self.has_role(Role::Controller) {
             return;
         }
@@ -116,7 +116,7 @@ impl Review<'_> {
                  accepts may change the cluster"
             );
             let fix = format!(
-                "set it to {STANDARD}, and {SUPER_USERS} to the principals of the \
+                "set it to {STANDARD_AUTHORIZER}, and {SUPER_USERS} to the principals of the \
                 controllers and brokers"
             );
             self.find(severity, AUTHORIZER, &rule, &fix);

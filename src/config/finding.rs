@@ -59,13 +59,13 @@ pub enum FindingKind {
 pub(crate) const HIDDEN: &str = "[hidden]";
 
 /// The rule of a warning about an unknown config.
-pub(crate) const UNREAD: &str = "unknown config, which kraftd ignores";
+pub(crate) const UNKNOWN_CONFIG_RULE: &str = "unknown config, which kraftd ignores";
 
 /// The fix for a config that has no effect on a controller. Operators and charts give brokers and
 /// controllers the same configs, so a broker may need it.
-pub(crate) const SHARED: &str = "keep it only if brokers share these configs";
+pub(crate) const SHARED_CONFIG_FIX: &str = "keep it only if brokers share these configs";
 /// The fix for an unknown config, which may be misspelt or meant for a plugin.
-pub(crate) const RENAME: &str = "correct the name, or keep it only if a plugin reads it";
+pub(crate) const UNKNOWN_CONFIG_FIX: &str = "correct the name, or keep it only if a plugin reads it";
 
 /// An error or a warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ pub struct Finding {
     pub origin: Option<Box<PropertyOrigin>>,
     /// The value as written, `None` when the key is not set. Secrets are already masked.
     pub value: Option<String>,
-    /// The rule, as the rest of a sentence or a sentence without its full stop.
+    /// What is wrong with the property, such as "must be at least 1". It has no full stop.
     pub rule: String,
     /// What the operator can do, in the imperative and without a full stop. Empty if the rule
     /// says it all.
@@ -179,8 +179,8 @@ impl PropertyOrigins {
     }
 }
 
-/// Adds the findings of a later stage, such as that of the keystores. Those about a property that
-/// is refused already would only be a consequence.
+/// Adds the findings of a later stage, such as loading the keystores. It skips those about a
+/// property that already has an error, because they only follow from that error.
 pub fn add_further(findings: &mut Vec<Finding>, mut further: Vec<Finding>) {
     let is_refused = |key: &str| findings.iter().any(|old| old.refuses() && old.key == key);
     further.retain(|new| !is_refused(&new.key));
@@ -234,7 +234,7 @@ impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message())?;
         match self.origin.as_deref() {
-            // The message begins with the flag, or with the file.
+            // No origin is appended if the message already begins with the flag or the file's path.
             None | Some(PropertyOrigin::Flag(_)) => Ok(()),
             Some(_) if self.kind == FindingKind::File => Ok(()),
             Some(origin) => write!(f, " (from {origin})"),
@@ -245,7 +245,7 @@ impl fmt::Display for Finding {
 impl std::error::Error for Finding {}
 
 /// What kraftd does with a config.
-pub(crate) enum Usage {
+pub(crate) enum ConfigUsage {
     /// kraftd obeys the config, or its value is the default.
     Fine,
     /// The config is valid, and only brokers, plugins or a JVM need it.

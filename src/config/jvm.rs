@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 /// The JVM options whose value is the next word.
-const WITH_VALUE: &str = "-cp -classpath --class-path -p --module-path --upgrade-module-path \
+const VALUE_FLAGS: &str = "-cp -classpath --class-path -p --module-path --upgrade-module-path \
     --add-modules --add-opens --add-exports --add-reads --limit-modules --patch-module \
     --enable-native-access";
 
@@ -28,7 +28,7 @@ pub enum IpVersions {
 }
 
 impl IpVersions {
-    /// The one that a JVM takes of the addresses of a host.
+    /// The address that a JVM would choose among the resolved addresses of a host.
     pub fn preferred<T>(
         self,
         found: impl IntoIterator<Item = T>,
@@ -54,14 +54,14 @@ pub struct Options(Vec<String>);
 pub fn options() -> &'static Options {
     static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
         let variable = |name| env::var(name).unwrap_or_default();
-        let mut words = unquote(&variable("JAVA_TOOL_OPTIONS"));
-        words.extend(unquote(&variable("JDK_JAVA_OPTIONS")));
+        let mut words = split_quoted_words(&variable("JAVA_TOOL_OPTIONS"));
+        words.extend(split_quoted_words(&variable("JDK_JAVA_OPTIONS")));
         match command_line() {
             Some(line) => words.extend_from_slice(split(&line).0),
             // Kafka's scripts let the shell split this variable, which keeps the quotes.
             None => words.extend(variable("KAFKA_OPTS").split_whitespace().map(Into::into)),
         }
-        words.extend(unquote(&variable("_JAVA_OPTIONS")));
+        words.extend(split_quoted_words(&variable("_JAVA_OPTIONS")));
         Options(words)
     });
     &OPTIONS
@@ -75,18 +75,18 @@ pub fn command_line() -> Option<Vec<String>> {
     is_java.then(|| words.map(|word| word.to_string_lossy().into()).collect())
 }
 
-/// Splits the arguments of `java` before the main class.
+/// Splits the arguments of `java` into the JVM options, and the main class with its arguments.
 #[must_use]
 pub fn split(line: &[String]) -> (&[String], &[String]) {
     let mut at = 0;
     while let Some(word) = line.get(at).filter(|word| word.starts_with(['-', '@'])) {
-        at += 1 + usize::from(WITH_VALUE.split(' ').any(|option| option == word));
+        at += 1 + usize::from(VALUE_FLAGS.split(' ').any(|option| option == word));
     }
     line.split_at(at.min(line.len()))
 }
 
 /// Splits at spaces outside of quotes.
-fn unquote(text: &str) -> Vec<String> {
+fn split_quoted_words(text: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut open_quote = None;
     for letter in text.chars() {
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn quotes_keep_spaces() {
-        let words = unquote(" -Da=\"b 'c\"  '-Dd=e f'\t-g ");
+        let words = split_quoted_words(" -Da=\"b 'c\"  '-Dd=e f'\t-g ");
         assert_eq!(words, ["-Da=b 'c", "-Dd=e f", "-g"]);
     }
 }

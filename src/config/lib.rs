@@ -83,7 +83,7 @@ pub use scope::Scope;
 pub use slips::DIRECTORY_KEYS;
 use source::Source;
 
-/// A configuration without a refusing finding.
+/// A config that has passed all checks, with the warnings and notes about it.
 #[derive(Debug)]
 pub struct Loaded {
     /// The valid configuration.
@@ -116,8 +116,9 @@ impl Reviewed {
         }
     }
 
-    /// Drops the findings that only follow from a failed provider, and gives the others their
-    /// origins. Only now are they free of the secrets of broken lines.
+    /// Ends the checks: drops the findings that only follow from a failed config provider, adds to
+    /// the others where their property is set, and hides secrets from malformed lines. No finding
+    /// may be printed before this call.
     ///
     /// # Errors
     ///
@@ -192,8 +193,8 @@ pub fn review(purpose: Purpose, path: &Path, overrides: &[Override]) -> Reviewed
     reviewed
 }
 
-/// The texts of any properties file, also of a client or a broker, with `overrides` and providers
-/// applied and without other checks.
+/// Reads the values of any properties file, also that of a client or a broker. It applies
+/// `overrides` and the config providers, and validates nothing else.
 ///
 /// # Errors
 ///
@@ -222,7 +223,7 @@ pub fn of_texts(texts: BTreeMap<String, String>) -> Result<Loaded, Vec<Finding>>
     review_source(Purpose::Start, source, Environment::of_process()).finish()
 }
 
-/// The roles of a node, for which nothing else of its file must be valid.
+/// Reads `process.roles` from a `server.properties`, even if its other configs are invalid.
 ///
 /// # Errors
 /// Why the file cannot be read.
@@ -248,21 +249,21 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
     let values = read_values(source, &mut findings);
 
     if purpose == Purpose::Start
-        && let Some(finding) = checks::broker_file(&values)
+        && let Some(finding) = checks::refuse_broker_config(&values)
     {
-        // Other findings would hide that this is the wrong file.
+        // Report only that this is a broker's config: further findings would distract from that.
         return Reviewed::refused(finding, origins, redaction);
     }
 
-    let mut unused_names = values.review_names(&mut findings);
-    let mut facts = review::Review::run(purpose, &values, &mut findings);
+    let mut unused_names = values.check_names(&mut findings);
+    let mut facts = review::ConfigChecker::run(purpose, &values, &mut findings);
     unused_names.append(&mut facts.unused);
     findings.extend(unused::note(unused_names, &redaction));
 
     let is_java = jvm::command_line().is_some();
     let mut exporter = None;
     match drill_note {
-        // The exporter's port is that of the real controller.
+        // A restore drill serves no metrics, because the exporter's port is the real controller's.
         Some(note) => findings.push(note),
         None => exporter = exporter::find(&values, jvm::options(), is_java, &mut findings),
     }
@@ -284,7 +285,7 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
         redaction: redaction.clone(),
         jaas_file: jaas::File::read(jvm::options()),
         exporter,
-        ..assembly::config(&values, facts)
+        ..assembly::build_config(&values, facts)
     };
     Reviewed {
         config: Some(config),

@@ -5,37 +5,37 @@ use std::path::Path;
 use kraftd_core::keys::{self as keys, BLOCKS_ALL, Harm, Key, Value};
 
 use super::finding::Severity::{self, Error, Note, Unsupported, Warning};
-use super::listeners::{ListError, csv_map};
+use super::listeners::{ListError, parse_csv_map};
 use super::model::Role;
-use super::overridden::{RETENTION, ROLL, ROLL_JITTER};
-use super::review::Review;
+use super::overridden::{RETENTION_CONFIGS, ROLL_CONFIGS, ROLL_JITTER_CONFIGS};
+use super::review::ConfigChecker;
 use super::voters::is_host;
 
-const PER_IP: &str = "max.connections.per.ip";
-const OVERRIDES: &str = "max.connections.per.ip.overrides";
+const PER_IP_CONFIG: &str = "max.connections.per.ip";
+const OVERRIDES_CONFIG: &str = "max.connections.per.ip.overrides";
 const METADATA_DIR: &str = "metadata.log.dir";
 
 /// The directories that a reboot or a periodic cleanup empties.
 const TEMPORARY_ROOTS: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
 
-impl Review<'_> {
-    pub(crate) fn limits(&mut self) {
+impl ConfigChecker<'_> {
+    pub(crate) fn check_limits(&mut self) {
         if self.has_role(Role::Controller) {
-            self.useful_numbers();
+            self.check_minimums();
         }
-        self.sockets();
-        self.connections_per_ip();
-        self.directories();
-        self.temporary_directory();
-        self.topic_defaults();
-        self.broker_limits();
+        self.check_sockets();
+        self.check_connections_per_ip();
+        self.check_directories();
+        self.check_temporary_directory();
+        self.check_topic_defaults();
+        self.check_broker_limits();
     }
 
     /// Reports numbers that are valid, but with which a controller hardly works.
-    pub(crate) fn useful_numbers(&mut self) {
+    pub(crate) fn check_minimums(&mut self) {
         for key in keys::all() {
             let value = self.values.get(key.name);
-            let problem = value.and_then(|value| too_small(key, value));
+            let problem = value.and_then(|value| below_minimum(key, value));
             if let Some((severity, rule, fix)) = problem {
                 self.find(severity, key.name, rule, &fix);
             }
@@ -59,7 +59,7 @@ impl Review<'_> {
         }
     }
 
-    fn sockets(&mut self) {
+    fn check_sockets(&mut self) {
         let values = self.values;
         let queued = values.number("queued.max.request.bytes");
         let request = values.number("socket.request.max.bytes");
@@ -85,19 +85,19 @@ impl Review<'_> {
         }
     }
 
-    fn connections_per_ip(&mut self) {
-        let max = self.values.number(PER_IP);
-        match overrides(self.values.text(OVERRIDES).unwrap_or_default()) {
-            Err(error) => self.refuse(OVERRIDES, &error, "write it as host:count,host:count"),
+    fn check_connections_per_ip(&mut self) {
+        let max = self.values.number(PER_IP_CONFIG);
+        match overrides(self.values.text(OVERRIDES_CONFIG).unwrap_or_default()) {
+            Err(error) => self.refuse(OVERRIDES_CONFIG, &error, "write it as host:count,host:count"),
             Ok(overrides) if blocks_all(u32::try_from(max).unwrap_or(0), &overrides) => {
-                let fix = format!("raise it, or allow single addresses with {OVERRIDES}");
-                self.error(PER_IP, BLOCKS_ALL, &fix);
+                let fix = format!("raise it, or allow single addresses with {OVERRIDES_CONFIG}");
+                self.error(PER_IP_CONFIG, BLOCKS_ALL, &fix);
             }
             Ok(_) => {}
         }
     }
 
-    fn directories(&mut self) {
+    fn check_directories(&mut self) {
         const BYTES_MAX: usize = 4095;
 
         let values = self.values;
@@ -144,7 +144,7 @@ impl Review<'_> {
 
     /// Reports a metadata log that the config puts where the system may delete it. This is only a
     /// note, because Kafka's example configs do so too.
-    fn temporary_directory(&mut self) {
+    fn check_temporary_directory(&mut self) {
         let values = self.values;
         let first_of = |key| Some((key, values.list(key)?.first()?.as_str()));
         let own = values.text(METADATA_DIR).map(|dir| (METADATA_DIR, dir));
@@ -165,16 +165,16 @@ impl Review<'_> {
     }
 
     /// Checks the defaults for topics. Java checks them after the conversion of hours and minutes.
-    fn topic_defaults(&mut self) {
+    fn check_topic_defaults(&mut self) {
         let values = self.values;
-        if values.milliseconds(&ROLL) < 1 {
+        if values.milliseconds(&ROLL_CONFIGS) < 1 {
             self.error("log.roll.ms", "must be at least 1", "correct it");
         }
-        if values.milliseconds(&ROLL_JITTER) < 0 {
+        if values.milliseconds(&ROLL_JITTER_CONFIGS) < 0 {
             self.error("log.roll.jitter.ms", "must not be negative", "correct it");
         }
 
-        if values.milliseconds(&RETENTION) == 0 {
+        if values.milliseconds(&RETENTION_CONFIGS) == 0 {
             let rule = "must not be 0, and neither must log.retention.minutes or \
                 log.retention.hours; -1 means no limit";
             self.error("log.retention.ms", rule, "correct the one that is set");
@@ -183,7 +183,7 @@ impl Review<'_> {
 
     /// Warns of values that a Java broker rejects. They do no harm in a controller, but brokers and
     /// controllers often share their static config.
-    fn broker_limits(&mut self) {
+    fn check_broker_limits(&mut self) {
         let values = self.values;
         const WAIT: &str = "replica.fetch.wait.max.ms";
         let wait = values.number(WAIT);
@@ -206,7 +206,7 @@ impl Review<'_> {
 
 /// Severity, rule and fix for a number below a minimum of its key. The fix names the highest
 /// minimum, so that following it leads to no further finding.
-pub(crate) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static str, String)> {
+pub(crate) fn below_minimum(key: &Key, value: &Value) -> Option<(Severity, &'static str, String)> {
     let Value::Number(number) = value else {
         return None;
     };
@@ -225,7 +225,7 @@ pub(crate) fn too_small(key: &Key, value: &Value) -> Option<(Severity, &'static 
 
 /// Reads the connection limits of single hosts.
 pub fn overrides(text: &str) -> Result<Vec<(String, u32)>, ListError> {
-    let entries = csv_map(text)?.into_iter();
+    let entries = parse_csv_map(text)?.into_iter();
     let limit = |(host, count): (String, String)| {
         if !is_host(&host) {
             return Err(ListError::InvalidHost { host });

@@ -35,7 +35,8 @@ impl Line {
         }
     }
 
-    /// The key for a message, or the number of the line in its place.
+    /// The property's name for a message. A name that may contain a secret is replaced by its line
+    /// number.
     pub(crate) fn shown_name(&self) -> String {
         if self.has_public_name {
             quote(&self.key)
@@ -64,7 +65,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<Line>, Malformed> {
     Ok(lines)
 }
 
-/// Why the lines of a properties file are unknown.
+/// Why a properties file cannot be read or parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("{} cannot be read: {cause}", .path.display())]
@@ -76,7 +77,7 @@ pub enum FileError {
 }
 
 impl FileError {
-    /// The same error about the file `name`, of which the file that was read is a copy.
+    /// This error with the path `name`, for a caller that has read a copy of that file.
     #[must_use]
     pub fn named(mut self, name: &Path) -> Self {
         let (Self::Unreadable { path, .. }

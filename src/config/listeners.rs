@@ -11,7 +11,7 @@ use super::model::SecurityProtocol;
 use super::names::{CONTROLLER_NAMES, LISTENERS, PROTOCOL_MAP};
 use super::values::Values;
 
-static LISTENER: LazyLock<Regex> = LazyLock::new(|| {
+static LISTENER_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^(.*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$")
         .expect("a constant pattern that the tests compile")
 });
@@ -75,7 +75,7 @@ pub(crate) fn protocol(name: &str) -> Option<SecurityProtocol> {
 
 /// Parses `key:value` pairs between commas. Keys may have colons. As in Java, empty entries are
 /// valid only at the end.
-pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, ListError> {
+pub(crate) fn parse_csv_map(text: &str) -> Result<Vec<(String, String)>, ListError> {
     let text = text.trim_end_matches([',', ' ']);
     if text.is_empty() {
         return Ok(Vec::new());
@@ -94,7 +94,7 @@ pub(crate) fn csv_map(text: &str) -> Result<Vec<(String, String)>, ListError> {
 /// listeners are PLAINTEXT, unless a listener has the name of a secure protocol (KIP-631).
 pub(crate) fn protocol_map(values: &Values) -> Result<ProtocolMap, ListError> {
     let mut map = ProtocolMap::new();
-    let written = csv_map(values.text(PROTOCOL_MAP).unwrap_or_default())?;
+    let written = parse_csv_map(values.text(PROTOCOL_MAP).unwrap_or_default())?;
     for (name, value) in BTreeMap::from_iter(written) {
         let protocol = protocol(&value).ok_or(ListError::UnknownProtocol { name: value })?;
         let listener = normalized_name(&name)?;
@@ -132,7 +132,7 @@ pub(crate) fn normalized_name(name: &str) -> Result<String, ListError> {
 
 /// Whether an entry has the form `name://host:port`, in ASCII.
 pub(crate) fn is_well_formed(entry: &str) -> bool {
-    entry.is_ascii() && LISTENER.is_match(entry)
+    entry.is_ascii() && LISTENER_PATTERN.is_match(entry)
 }
 
 /// Parses endpoints and looks up their protocols.
@@ -144,7 +144,7 @@ pub(crate) fn endpoints(
 }
 
 fn endpoint(entry: &str, map: &ProtocolMap) -> Result<ParsedEndpoint, ListError> {
-    let Some(groups) = LISTENER.captures(entry) else {
+    let Some(groups) = LISTENER_PATTERN.captures(entry) else {
         let entry = entry.to_owned();
         return Err(ListError::Malformed { entry });
     };
@@ -166,7 +166,7 @@ fn endpoint(entry: &str, map: &ProtocolMap) -> Result<ParsedEndpoint, ListError>
 }
 
 /// Name and protocol of `kraftd.http.listener`, for the checks of `listener.name.http.*`.
-pub(crate) fn http(values: &Values) -> Option<ParsedEndpoint> {
+pub(crate) fn http_endpoint(values: &Values) -> Option<ParsedEndpoint> {
     let address = values.text(HTTP_LISTENER)?.to_lowercase();
     Some(ParsedEndpoint {
         name: "HTTP".to_owned(),
@@ -181,7 +181,7 @@ pub(crate) fn http(values: &Values) -> Option<ParsedEndpoint> {
 }
 
 /// Rejects a name that two endpoints have.
-pub(crate) fn distinct_names(endpoints: &[ParsedEndpoint]) -> Result<(), ListError> {
+pub(crate) fn check_distinct_names(endpoints: &[ParsedEndpoint]) -> Result<(), ListError> {
     for (index, endpoint) in endpoints.iter().enumerate() {
         let mut earlier = endpoints[..index].iter();
         if earlier.any(|other| other.name == endpoint.name) {
@@ -193,7 +193,7 @@ pub(crate) fn distinct_names(endpoints: &[ParsedEndpoint]) -> Result<(), ListErr
 }
 
 /// Rejects a port that two endpoints have, except for one IPv4 and one IPv6 address.
-pub(crate) fn distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), ListError> {
+pub(crate) fn check_distinct_ports(endpoints: &[ParsedEndpoint]) -> Result<(), ListError> {
     let mut by_port: BTreeMap<i32, Vec<&ParsedEndpoint>> = BTreeMap::new();
     for endpoint in endpoints.iter().filter(|endpoint| endpoint.port != 0) {
         by_port.entry(endpoint.port).or_default().push(endpoint);

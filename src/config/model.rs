@@ -69,9 +69,9 @@ pub struct Config {
 /// The address of a Java plugin that serves metrics to Prometheus.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exporter {
-    /// The key or option that names it.
+    /// The config or JVM option that sets the address.
     pub origin: &'static str,
-    /// In the form of `kraftd.http.listener`.
+    /// The address, in the format of `kraftd.http.listener`.
     pub address: String,
 }
 
@@ -129,7 +129,7 @@ pub struct Listener {
     pub connection_rate_max: u32,
 }
 
-/// The keys `controller.quorum.*`.
+/// The configs `controller.quorum.*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quorum {
     /// `controller.quorum.voters` by node id; empty when the quorum is dynamic.

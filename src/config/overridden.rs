@@ -7,27 +7,27 @@ use std::path::Path;
 
 use kraftd_core::keys;
 
-use super::review::Review;
+use super::review::ConfigChecker;
 
 /// Configs for one duration in several units. In each list, the first that is set wins.
-pub(crate) const RETENTION: [&str; 3] = [
+pub(crate) const RETENTION_CONFIGS: [&str; 3] = [
     "log.retention.ms",
     "log.retention.minutes",
     "log.retention.hours",
 ];
-pub(crate) const ROLL: [&str; 2] = ["log.roll.ms", "log.roll.hours"];
-pub(crate) const ROLL_JITTER: [&str; 2] = ["log.roll.jitter.ms", "log.roll.jitter.hours"];
+pub(crate) const ROLL_CONFIGS: [&str; 2] = ["log.roll.ms", "log.roll.hours"];
+pub(crate) const ROLL_JITTER_CONFIGS: [&str; 2] = ["log.roll.jitter.ms", "log.roll.jitter.hours"];
 
-impl Review<'_> {
-    pub(crate) fn overridden(&mut self) {
-        self.overridden_log_dir();
-        for synonyms in [&RETENTION[..], &ROLL, &ROLL_JITTER] {
-            self.overridden_durations(synonyms);
+impl ConfigChecker<'_> {
+    pub(crate) fn check_overridden(&mut self) {
+        self.check_overridden_log_dir();
+        for synonyms in [&RETENTION_CONFIGS[..], &ROLL_CONFIGS, &ROLL_JITTER_CONFIGS] {
+            self.check_overridden_durations(synonyms);
         }
     }
 
     /// Warns if `log.dir` names a directory that stays empty, such as a mounted volume.
-    fn overridden_log_dir(&mut self) {
+    fn check_overridden_log_dir(&mut self) {
         let values = self.values;
         let Some(log_dirs) = values.list("log.dirs") else {
             return;
@@ -47,7 +47,7 @@ impl Review<'_> {
     }
 
     /// Warns of each duration that differs from the effective one.
-    fn overridden_durations(&mut self, synonyms: &[&str]) {
+    fn check_overridden_durations(&mut self, synonyms: &[&str]) {
         let values = self.values;
         let has_value = |name: &&&str| values.get(name).is_some();
         let mut by_precedence = synonyms.iter().filter(has_value);

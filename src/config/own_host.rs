@@ -9,24 +9,24 @@ use kraftd_core::types::{Host, HostPort};
 
 use super::jvm;
 
-/// How well a host serves other machines, in ascending order.
+/// How likely other machines can reach a node under a host, from the worst to the best.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Quality {
+enum HostQuality {
     Loopback,
     ShortName,
     Address,
     QualifiedName,
 }
 
-fn quality(host: &str) -> Quality {
+fn quality(host: &str) -> HostQuality {
     if host.is_empty() || Host::new(host).is_loopback() || first_label(host) == "localhost" {
-        Quality::Loopback
+        HostQuality::Loopback
     } else if Host::new(host).address().is_some() {
-        Quality::Address
+        HostQuality::Address
     } else if host.contains('.') {
-        Quality::QualifiedName
+        HostQuality::QualifiedName
     } else {
-        Quality::ShortName
+        HostQuality::ShortName
     }
 }
 
@@ -42,9 +42,9 @@ trait Resolver {
     fn is_local(&self, address: IpAddr) -> bool;
 }
 
-struct System;
+struct SystemResolver;
 
-impl Resolver for System {
+impl Resolver for SystemResolver {
     fn host_name(&self) -> String {
         rustix::system::uname()
             .nodename()
@@ -70,13 +70,13 @@ impl Resolver for System {
 
 /// The canonical name of this machine. The first call waits for the resolver.
 pub fn canonical() -> &'static str {
-    static NAME: LazyLock<String> = LazyLock::new(|| resolve(&System));
+    static NAME: LazyLock<String> = LazyLock::new(|| resolve(&SystemResolver));
     &NAME
 }
 
 /// Finds the canonical name of this machine. As in Java, it is the reverse DNS name of the host
 /// name's address if that name resolves to the same address, and otherwise the address. Unlike in
-/// Java, the host name itself is used if it has no address or a higher [`Quality`].
+/// Java, the host name itself is used if it has no address or a higher [`HostQuality`].
 fn resolve(resolver: &impl Resolver) -> String {
     let name = resolver.host_name();
     if name.is_empty() {
@@ -99,7 +99,7 @@ fn resolve(resolver: &impl Resolver) -> String {
 /// mean this machine, since the log directory may come from another one. `servers` are the
 /// bootstrap servers.
 pub fn should_keep(recorded: &str, servers: &[HostPort]) -> bool {
-    keeps_host(&System, recorded, canonical(), servers)
+    keeps_host(&SystemResolver, recorded, canonical(), servers)
 }
 
 fn keeps_host(resolver: &impl Resolver, recorded: &str, own: &str, servers: &[HostPort]) -> bool {

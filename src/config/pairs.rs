@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// The text of one key.
+/// The value of one property, before and after config providers have replaced its variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     /// The text as written. Findings show it, and so never a secret from a provider.

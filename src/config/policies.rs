@@ -8,7 +8,7 @@ use kraftd_core::keys::{self as keys, RANGE_PREFIX, range_key};
 use kraftd_core::types::quote;
 
 use super::finding::first_names;
-use super::review::Review;
+use super::review::ConfigChecker;
 
 const PARTITIONS_MAX: &str = "kraftd.create.topic.policy.max.partitions";
 const REPLICATION_MIN: &str = "kraftd.create.topic.policy.replication.factor.min";
@@ -18,11 +18,11 @@ const RESOURCES: &str = "kraftd.alter.config.policy.resources";
 const ALLOWED_KEYS: &str = "kraftd.alter.config.policy.allowed.keys";
 const DENIED_KEYS: &str = "kraftd.alter.config.policy.denied.keys";
 
-const FIX: &str = "correct it";
-/// How many keys of a list a finding names.
-const SHOWN_MAX: usize = 10;
+const GENERIC_FIX: &str = "correct it";
+/// The most config names that one finding lists.
+const NAMES_SHOWN_MAX: usize = 10;
 
-impl Review<'_> {
+impl ConfigChecker<'_> {
     /// Reads the rules for new topics. Invalid rules become findings.
     pub(crate) fn read_create_topic_rules(&mut self) -> CreateTopicRules {
         let number = |key: &str| u32::try_from(self.values.number_of(key)?).ok();
@@ -37,10 +37,10 @@ impl Review<'_> {
             && min > max
         {
             let rule = format!("must not be above {REPLICATION_MAX}, which is {max}");
-            self.error(REPLICATION_MIN, &rule, FIX);
+            self.error(REPLICATION_MIN, &rule, GENERIC_FIX);
         }
         if let Some(Err(error)) = rules.name_pattern.as_deref().map(whole) {
-            self.refuse(NAME_PATTERN, &error, FIX);
+            self.refuse(NAME_PATTERN, &error, GENERIC_FIX);
         }
         rules
     }
@@ -51,7 +51,7 @@ impl Review<'_> {
         let set = |key: &str| Some(values.list(key)?.iter().cloned().collect::<BTreeSet<_>>());
         let resources = values.list(RESOURCES).unwrap_or_default().iter();
         let mut rules = AlterConfigRules {
-            resources: resources.map(|name| resource(name)).collect(),
+            resources: resources.map(|name| resource_type_id(name)).collect(),
             allowed_keys: set(ALLOWED_KEYS),
             denied_keys: set(DENIED_KEYS).unwrap_or_default(),
             ranges: BTreeMap::new(),
@@ -61,20 +61,20 @@ impl Review<'_> {
             let Some(key) = range_key(name) else {
                 continue;
             };
-            if find(&rules.resources, key).is_some_and(|config| !config.kind.is_number()) {
-                self.error(name, "refers to a non-numeric config", FIX);
+            if find_config(&rules.resources, key).is_some_and(|config| !config.kind.is_number()) {
+                self.error(name, "refers to a non-numeric config", GENERIC_FIX);
                 continue;
             }
             match Range::parse(text.trim()) {
                 Ok(range) => drop(rules.ranges.insert(key.to_owned(), range)),
-                Err(error) => self.refuse(name, &error, FIX),
+                Err(error) => self.refuse(name, &error, GENERIC_FIX),
             }
         }
 
         let allowed = rules.allowed_keys.iter().flatten();
-        if let Some(both) = listed(allowed.filter(|key| rules.denied_keys.contains(*key))) {
+        if let Some(both) = quoted_list(allowed.filter(|key| rules.denied_keys.contains(*key))) {
             let rule = format!("has {both}, which is also in {ALLOWED_KEYS}");
-            self.error(DENIED_KEYS, &rule, FIX);
+            self.error(DENIED_KEYS, &rule, GENERIC_FIX);
         }
 
         // An invalid range counts here too, because it already has its own finding.
@@ -94,8 +94,8 @@ impl Review<'_> {
     /// have them.
     fn check_policy_keys(&mut self, rules: &AlterConfigRules) {
         let mut check = |name: &str, keys: Vec<&String>| {
-            let is_unknown = |key: &&String| find(&rules.resources, key).is_none();
-            if let Some(unknown) = listed(keys.into_iter().filter(is_unknown)) {
+            let is_unknown = |key: &&String| find_config(&rules.resources, key).is_none();
+            if let Some(unknown) = quoted_list(keys.into_iter().filter(is_unknown)) {
                 let rule =
                     format!("has {unknown}, which Kafka 4.4 does not define for these resources");
                 let fix =
@@ -113,7 +113,7 @@ impl Review<'_> {
 }
 
 /// The protocol's id of a resource type.
-fn resource(name: &str) -> i8 {
+fn resource_type_id(name: &str) -> i8 {
     match name {
         "BROKER" => keys::BROKER,
         "CLIENT_METRICS" => keys::CLIENT_METRICS,
@@ -122,17 +122,17 @@ fn resource(name: &str) -> i8 {
     }
 }
 
-/// The key in the first of these resources that has it.
-fn find(resources: &BTreeSet<i8>, key: &str) -> Option<&'static keys::Key> {
+/// The definition of the config `key` in the first of these resource types that has it.
+fn find_config(resources: &BTreeSet<i8>, key: &str) -> Option<&'static keys::Key> {
     resources
         .iter()
         .find_map(|resource| keys::find_in(*resource, key))
 }
 
 /// Lists `keys` for a message; `None` if there are none.
-fn listed<'a>(keys: impl Iterator<Item = &'a String>) -> Option<String> {
+fn quoted_list<'a>(keys: impl Iterator<Item = &'a String>) -> Option<String> {
     let names = Vec::from_iter(keys.map(|key| quote(key)));
-    (!names.is_empty()).then(|| first_names(&names, SHOWN_MAX))
+    (!names.is_empty()).then(|| first_names(&names, NAMES_SHOWN_MAX))
 }
 
 #[cfg(test)]

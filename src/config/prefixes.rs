@@ -5,20 +5,20 @@ use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader,
 use kraftd_core::types::quote;
 
 use super::finding::Severity::{Error, Unsupported, Warning};
-use super::finding::{Finding, FindingKind, RENAME, SHARED, UNREAD, Usage};
-use super::limits::too_small;
+use super::finding::{Finding, FindingKind, UNKNOWN_CONFIG_FIX, SHARED_CONFIG_FIX, UNKNOWN_CONFIG_RULE, ConfigUsage};
+use super::limits::below_minimum;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
 use super::names::{INTER_BROKER, INTER_BROKER_PROTOCOL, PROTOCOL_MAP};
-use super::review::{Purpose, Review};
+use super::review::{Purpose, ConfigChecker};
 use super::scope::CONTROLLER_MECHANISM;
 use super::suggestion::with_suggestion;
-use super::values::{correction, is_default, usage};
+use super::values::{invalid_value_fix, is_default, usage};
 
-const MECHANISMS: &str = "sasl.enabled.mechanisms";
+const MECHANISMS_CONFIG: &str = "sasl.enabled.mechanisms";
 
 /// `listener.name.LISTENER.[MECHANISM.]KEY`, for a listener that exists.
-struct Prefixed<'a> {
+struct PrefixedConfig<'a> {
     /// The whole name of the property.
     name: &'a str,
     listener: &'a ParsedEndpoint,
@@ -26,7 +26,7 @@ struct Prefixed<'a> {
     key: &'static Key,
 }
 
-/// "TLS" or "SASL", if the config is for that, and none of these protocols uses it.
+/// Returns "TLS" or "SASL" if `key` configures that layer and none of `protocols` uses it.
 fn missing_security(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'static str> {
     let any = |has: fn(SecurityProtocol) -> bool| protocols.iter().copied().any(has);
     match key.reader {
@@ -36,9 +36,9 @@ fn missing_security(key: &Key, protocols: &[SecurityProtocol]) -> Option<&'stati
     }
 }
 
-impl Review<'_> {
+impl ConfigChecker<'_> {
     /// Checks the configs of TLS and SASL that have no prefix.
-    pub(crate) fn plain_keys(&mut self) {
+    pub(crate) fn check_unprefixed_configs(&mut self) {
         let listeners = self.facts.listeners.iter().chain(&self.facts.http);
         let protocols: Vec<_> = listeners.map(|listener| listener.protocol).collect();
 
@@ -55,16 +55,16 @@ impl Review<'_> {
                 // it protects the controller's listener. But Bitnami's image adds the list of
                 // mechanisms to every file.
                 let is_for_brokers = missing_security(key, &self.protocols_of_brokers()).is_none();
-                if is_for_brokers || key.name == MECHANISMS {
+                if is_for_brokers || key.name == MECHANISMS_CONFIG {
                     self.facts.unused.push(key.name.to_owned());
                 } else if !value.to_string().is_empty() {
                     let rule = format!("has no effect: no listener uses {what}");
-                    self.warn(key.name, &rule, SHARED);
+                    self.warn(key.name, &rule, SHARED_CONFIG_FIX);
                 }
             } else if key.reach() == Reach::MechanismOnly {
                 let mut listeners = self.facts.listeners.iter();
                 let listener = listeners.find(|listener| listener.protocol.has_sasl());
-                let name = listener.map(|listener| self.with_mechanism(listener, key));
+                let name = listener.map(|listener| self.name_with_mechanism(listener, key));
                 let rule = "has no effect without a listener and mechanism prefix";
                 let fix = format!("write it as {}", name.unwrap_or_default());
                 self.warn(key.name, rule, &fix);
@@ -106,7 +106,7 @@ impl Review<'_> {
     }
 
     /// Checks the configs with the prefix of a listener.
-    pub(crate) fn prefixed_keys(&mut self) {
+    pub(crate) fn check_prefixed_configs(&mut self) {
         for (name, text) in self.values.texts() {
             let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else {
                 continue;
@@ -150,7 +150,7 @@ impl Review<'_> {
         let Some((listener, base)) = self.listener_of(rest) else {
             let listener = quote(rest.split_once('.').map_or(rest, |(first, _)| first));
             let rule = format!("has no effect: there is no listener \"{listener}\"");
-            return Some(self.warning(name, &rule, RENAME));
+            return Some(self.warning(name, &rule, UNKNOWN_CONFIG_FIX));
         };
 
         let (mechanism, key) = match (keys::find(base), base.split_once('.')) {
@@ -163,31 +163,31 @@ impl Review<'_> {
             let fix = with_suggestion(base, "correct the name or remove it");
             return Some(Finding {
                 kind: FindingKind::Unknown,
-                ..self.values.finding(severity, name, UNREAD, &fix)
+                ..self.values.finding(severity, name, UNKNOWN_CONFIG_RULE, &fix)
             });
         };
         let Ok(value) = key.read(text) else {
             let rule = format!("must be {}", key.expected_instead_of(text));
-            return Some(self.values.finding(Error, name, &rule, &correction(key)));
+            return Some(self.values.finding(Error, name, &rule, &invalid_value_fix(key)));
         };
 
-        let prefixed = Prefixed {
+        let prefixed = PrefixedConfig {
             name,
             listener,
             mechanism,
             key,
         };
-        if let Some(finding) = self.misplaced(&prefixed, rest) {
+        if let Some(finding) = self.check_prefix_applies(&prefixed, rest) {
             return Some(finding);
         }
-        if let Some(finding) = self.without_effect(&prefixed, &value) {
+        if let Some(finding) = self.check_has_effect(&prefixed, &value) {
             return Some(finding);
         }
         match usage(key, Some(&value)) {
-            Usage::Problem(severity, rule, fix) => {
+            ConfigUsage::Problem(severity, rule, fix) => {
                 Some(self.values.finding(severity, name, rule, fix))
             }
-            Usage::Fine | Usage::Unused | Usage::Unknown(..) => self.check_class(name, key, &value),
+            ConfigUsage::Fine | ConfigUsage::Unused | ConfigUsage::Unknown(..) => self.check_class(name, key, &value),
         }
     }
 
@@ -205,8 +205,8 @@ impl Review<'_> {
     }
 
     /// The warning about a config that has no effect with this prefix.
-    fn misplaced(&self, prefixed: &Prefixed<'_>, rest: &str) -> Option<Finding> {
-        let Prefixed { listener, key, .. } = *prefixed;
+    fn check_prefix_applies(&self, prefixed: &PrefixedConfig<'_>, rest: &str) -> Option<Finding> {
+        let PrefixedConfig { listener, key, .. } = *prefixed;
         let write_as = |rest: &str| format!("write it as {LISTENER_PREFIX}{}", quote(rest));
 
         let (rule, fix) = match (key.reach(), prefixed.mechanism) {
@@ -220,7 +220,7 @@ impl Review<'_> {
             ),
             (Reach::MechanismOnly, None) if listener.protocol.has_sasl() => (
                 "has no effect without a mechanism prefix",
-                format!("write it as {}", self.with_mechanism(listener, key)),
+                format!("write it as {}", self.name_with_mechanism(listener, key)),
             ),
             _ if rest != rest.to_lowercase() => (
                 "has no effect: names must be in lower case here",
@@ -233,7 +233,7 @@ impl Review<'_> {
 
     /// The finding about a config for something that its listener does not do, or about a value
     /// that blocks the listener.
-    fn without_effect(&self, prefixed: &Prefixed<'_>, value: &Value) -> Option<Finding> {
+    fn check_has_effect(&self, prefixed: &PrefixedConfig<'_>, value: &Value) -> Option<Finding> {
         let ParsedEndpoint { name, protocol, .. } = prefixed.listener;
         let name = quote(name);
         if let Some(what) = missing_security(prefixed.key, &[*protocol]) {
@@ -247,24 +247,24 @@ impl Review<'_> {
 
         if let Some(mechanism) = prefixed.mechanism {
             let mechanism = mechanism.to_uppercase();
-            if !self.mechanisms(prefixed.listener).contains(&mechanism) {
+            if !self.enabled_mechanisms(prefixed.listener).contains(&mechanism) {
                 let mechanism = quote(&mechanism);
                 let rule = format!("has no effect: {name} does not enable {mechanism}");
-                let fix = format!("add the mechanism to {MECHANISMS}, or remove the config");
+                let fix = format!("add the mechanism to {MECHANISMS_CONFIG}, or remove the config");
                 return Some(self.warning(prefixed.name, &rule, &fix));
             }
         }
 
-        let (severity, rule, fix) = too_small(prefixed.key, value)?;
+        let (severity, rule, fix) = below_minimum(prefixed.key, value)?;
         Some(self.values.finding(severity, prefixed.name, rule, &fix))
     }
 
     /// The mechanisms that a listener enables, and the one that this node uses towards its peers.
-    fn mechanisms(&self, listener: &ParsedEndpoint) -> Vec<String> {
-        let own = keys::listener_prefix(&listener.name) + MECHANISMS;
+    fn enabled_mechanisms(&self, listener: &ParsedEndpoint) -> Vec<String> {
+        let own = keys::listener_prefix(&listener.name) + MECHANISMS_CONFIG;
         let mut all = match self.values.raw(&own) {
             Some(text) => keys::split_list(text),
-            None => self.values.list(MECHANISMS).unwrap_or_default().to_vec(),
+            None => self.values.list(MECHANISMS_CONFIG).unwrap_or_default().to_vec(),
         };
         if self.listener_names.first() == Some(&listener.name) {
             all.extend(self.values.text(CONTROLLER_MECHANISM).map(str::to_owned));
@@ -272,9 +272,10 @@ impl Review<'_> {
         all
     }
 
-    /// The whole name of a key of one mechanism, with the first that the listener enables.
-    fn with_mechanism(&self, listener: &ParsedEndpoint, key: &Key) -> String {
-        let all = self.mechanisms(listener);
+    /// The full name `listener.name.LISTENER.MECHANISM.KEY` of a SASL config, with the first
+    /// mechanism that the listener enables.
+    fn name_with_mechanism(&self, listener: &ParsedEndpoint, key: &Key) -> String {
+        let all = self.enabled_mechanisms(listener);
         let mechanism = all.first().map_or("plain", String::as_str);
         let name = format!("{}.{mechanism}", listener.name).to_lowercase();
         format!("{LISTENER_PREFIX}{}.{}", quote(&name), key.name)

@@ -19,7 +19,7 @@ use java_properties::{LineContent, PropertiesIter};
 /// The largest file that is read: the path may be a device.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
 
-const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
+const UTF8_BOM: &[u8] = "\u{feff}".as_bytes();
 
 /// Why a file cannot be read. The message leaves the path to the caller.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -66,7 +66,7 @@ impl fmt::Display for Malformed {
 pub(crate) fn read_content(path: &Path) -> Result<Vec<u8>, ReadError> {
     let bytes = read(path)?;
     reject_utf16(&bytes)?;
-    Ok(bytes.strip_prefix(UTF8_MARK).unwrap_or(&bytes).to_vec())
+    Ok(bytes.strip_prefix(UTF8_BOM).unwrap_or(&bytes).to_vec())
 }
 
 /// Fails for a text in UTF-16, also if it has no byte order mark or was appended to another text.
@@ -231,15 +231,15 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
     type Contents = BTreeMap<PathBuf, Result<Vec<u8>, ReadError>>;
     static PIPES: Mutex<Contents> = Mutex::new(BTreeMap::new());
     if !path.metadata().is_ok_and(|file| file.file_type().is_fifo()) {
-        return read_now(path);
+        return read_uncached(path);
     }
 
     let mut pipes = PIPES.lock().unwrap_or_else(PoisonError::into_inner);
     let first = pipes.entry(path.to_path_buf());
-    first.or_insert_with(|| read_now(path)).clone()
+    first.or_insert_with(|| read_uncached(path)).clone()
 }
 
-fn read_now(path: &Path) -> Result<Vec<u8>, ReadError> {
+fn read_uncached(path: &Path) -> Result<Vec<u8>, ReadError> {
     let failed = |cause| ReadError::Io {
         path: path.to_path_buf(),
         cause: Arc::new(cause),

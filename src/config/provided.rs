@@ -17,7 +17,8 @@ const SECRET_RUN_CHARS: usize = 12;
 /// The shortest value that is masked. A shorter one is no secret, and would match by chance.
 const SECRET_CHARS_MIN: usize = 4;
 
-/// The keys with replaced variables, and those that configure the providers.
+/// The properties whose values come from config providers, and the `config.providers*` properties
+/// themselves.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Provided(Pairs);
 

@@ -25,10 +25,11 @@ static WORD: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// The words in the names of configs. They are no secret, and most messages need them.
-static VOCABULARY: LazyLock<BTreeSet<&str>> =
+static CONFIG_NAME_WORDS: LazyLock<BTreeSet<&str>> =
     LazyLock::new(|| keys::all().flat_map(|key| key.name.split('.')).collect());
 
-/// What messages must not show of some properties, by their [`quote`]d names.
+/// The property names and values that may contain a secret, and that messages must therefore hide.
+/// The maps' keys are [`quote`]d property names.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Redaction {
     /// The text that stands in the place of each name.
@@ -161,7 +162,7 @@ impl JoinedValue {
             let is_cut = groups.get(2).is_some();
             let is_joined = self.words.contains(&word)
                 || (is_cut && self.words.iter().any(|whole| whole.starts_with(&word)));
-            let is_ordinary = word.len() < WORD_CHARS_MIN || VOCABULARY.contains(word.as_str());
+            let is_ordinary = word.len() < WORD_CHARS_MIN || CONFIG_NAME_WORDS.contains(word.as_str());
             if is_joined && !is_ordinary {
                 HIDDEN.to_owned()
             } else {

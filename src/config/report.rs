@@ -32,7 +32,8 @@ impl Problem {
         }
     }
 
-    /// A problem with which Java starts, but then fails every connection.
+    /// A config with which the Java controller starts, but then fails every connection. kraftd
+    /// refuses to start.
     pub fn dead(key: &'static str, rule: impl Into<String>, fix: impl Into<String>) -> Self {
         Self {
             severity: Severity::Unsupported,

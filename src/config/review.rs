@@ -20,9 +20,10 @@ pub enum Purpose {
     Storage,
 }
 
-/// Values that the checks parse and the builder needs. Invalid parts are empty.
+/// The roles, listeners, voters and policies that the checks have parsed, and from which the
+/// `Config` is built. Invalid parts are empty.
 #[derive(Debug, Default)]
-pub(crate) struct Facts {
+pub(crate) struct ParsedConfigs {
     pub(crate) roles: Vec<Role>,
     pub(crate) protocols: ProtocolMap,
     pub(crate) listeners: Vec<ParsedEndpoint>,
@@ -37,16 +38,16 @@ pub(crate) struct Facts {
 }
 
 /// The values that are checked, and the findings so far.
-pub(crate) struct Review<'a> {
+pub(crate) struct ConfigChecker<'a> {
     pub(crate) purpose: Purpose,
     pub(crate) values: &'a Values,
     /// The controller listeners of a node, or the listener to which a client connects.
     pub(crate) listener_names: &'a [String],
     pub(crate) findings: &'a mut Vec<Finding>,
-    pub(crate) facts: Facts,
+    pub(crate) facts: ParsedConfigs,
 }
 
-impl Review<'_> {
+impl ConfigChecker<'_> {
     pub(crate) fn find(&mut self, severity: Severity, key: &str, rule: &str, fix: &str) {
         let finding = self.values.finding(severity, key, rule, fix);
         self.findings.push(finding);
@@ -56,7 +57,7 @@ impl Review<'_> {
         self.find(Severity::Error, key, rule, fix);
     }
 
-    /// Adds an error whose rule is that of a parser.
+    /// Adds an error about the config `key`, with a parser's `error` as its message.
     pub(crate) fn refuse(&mut self, key: &str, error: &dyn std::error::Error, fix: &str) {
         self.error(key, &error.to_string(), fix);
     }

@@ -14,7 +14,7 @@ pub(crate) const CLIENT_MECHANISM: &str = "sasl.mechanism";
 
 /// The configs that a node sets for each SASL mechanism. A client has one mechanism, and needs no
 /// prefix.
-const OF_MECHANISM: [&str; 3] = [
+const PER_MECHANISM_CONFIGS: [&str; 3] = [
     jaas::KEY,
     "sasl.login.callback.handler.class",
     "sasl.login.class",
@@ -76,7 +76,7 @@ impl Scope {
         self.texts == other.texts
     }
 
-    /// Configs that stand alone, such as the `ssl.*` options of a JAAS entry.
+    /// A scope without a listener prefix, such as that of the `ssl.*` options of a JAAS entry.
     #[must_use]
     pub fn of(texts: BTreeMap<String, String>) -> Self {
         let texts = texts.into_iter();
@@ -95,7 +95,7 @@ impl Scope {
         self.has_client_names
     }
 
-    /// The nodes that get these credentials.
+    /// Whether this process authenticates to controllers or to brokers with these configs.
     #[must_use]
     pub fn peers(&self) -> PeerKind {
         self.peers
@@ -163,23 +163,23 @@ impl Scope {
             return section.name.clone();
         }
 
-        let mut names = self.candidates(key);
+        let mut names = self.candidate_names(key);
         let found = names.find(|name| self.texts.contains_key(name));
-        found.unwrap_or_else(|| format!("{}{}", self.prefix(), self.written(key)))
+        found.unwrap_or_else(|| format!("{}{}", self.prefix(), self.property_name(key)))
     }
 
     /// The value of `key` if it is set with the prefix of exactly this scope, without the fallback
     /// to shorter prefixes.
     #[must_use]
     pub fn own(&self, key: &str) -> Option<&Secret> {
-        self.own_names(key).find_map(|name| self.texts.get(&name))
+        self.exact_names(key).find_map(|name| self.texts.get(&name))
     }
 
     /// The text of `key` under the most specific prefix with which it is set; `None` if it is not
     /// set, even if it has a default.
     #[must_use]
     pub fn set(&self, key: &str) -> Option<&Secret> {
-        self.candidates(key).find_map(|name| self.texts.get(&name))
+        self.candidate_names(key).find_map(|name| self.texts.get(&name))
     }
 
     /// The value of a STRING, PASSWORD or CLASS key; `None` where it is not set and has no default.
@@ -232,7 +232,7 @@ impl Scope {
 
     /// The name under which the file sets `key`. It differs only for the SASL mechanism in a client
     /// config.
-    fn written<'a>(&self, key: &'a str) -> &'a str {
+    fn property_name<'a>(&self, key: &'a str) -> &'a str {
         if self.is_client() && key == CONTROLLER_MECHANISM {
             CLIENT_MECHANISM
         } else {
@@ -241,18 +241,18 @@ impl Scope {
     }
 
     /// The names that set `key` for exactly this scope.
-    fn own_names(&self, key: &str) -> impl Iterator<Item = String> + use<> {
-        let key = self.written(key);
-        let needs_no_prefix = self.is_client() && OF_MECHANISM.contains(&key);
+    fn exact_names(&self, key: &str) -> impl Iterator<Item = String> + use<> {
+        let key = self.property_name(key);
+        let needs_no_prefix = self.is_client() && PER_MECHANISM_CONFIGS.contains(&key);
         let prefixed = format!("{}{key}", self.prefixes[0]);
         std::iter::once(prefixed).chain(needs_no_prefix.then(|| key.to_owned()))
     }
 
     /// All names of `key`, in the order in which they are tried.
-    fn candidates<'a>(&'a self, key: &'a str) -> impl Iterator<Item = String> + 'a {
+    fn candidate_names<'a>(&'a self, key: &'a str) -> impl Iterator<Item = String> + 'a {
         let wider = self.prefixes[1..].iter();
-        let wider = wider.map(move |prefix| format!("{prefix}{}", self.written(key)));
-        self.own_names(key).chain(wider)
+        let wider = wider.map(move |prefix| format!("{prefix}{}", self.property_name(key)));
+        self.exact_names(key).chain(wider)
     }
 
     /// The parsed value of a config. An invalid value counts as not set: the checks of the file

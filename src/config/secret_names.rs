@@ -143,11 +143,11 @@ fn is_misspelt(name: &str) -> bool {
 
 fn is_near_known(name: &str) -> bool {
     let known = keys::all().map(|key| key.name).chain(CLIENT_CONFIGS);
-    nearest(known, name).is_some()
+    nearest_name(known, name).is_some()
 }
 
 /// The one of the `known` names that `name` misspells with the fewest edits.
-pub(crate) fn nearest(
+pub(crate) fn nearest_name(
     known: impl Iterator<Item = &'static str>,
     name: &str,
 ) -> Option<&'static str> {

@@ -8,7 +8,7 @@ use kraftd_core::types::quote;
 use regex::Regex;
 
 use super::finding::Finding;
-use super::review::Review;
+use super::review::ConfigChecker;
 
 /// The keys that name log directories.
 pub const DIRECTORY_KEYS: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
@@ -19,13 +19,13 @@ const QUOTES: [char; 8] = ['"', '\'', '`', '‘', '’', '“', '”', '„'];
 const COMMENT_MARKS: [&str; 3] = [" #", "\t#", " // "];
 
 /// `${NAME}`, `$(NAME)`, `{{ name }}`, and `$NAME` at the start of a word.
-static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
+static TEMPLATE_VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$\{[^}]+\}|\$\([^)]+\)|\{\{.+\}\}|\B\$[A-Z][A-Z_]+\b")
         .expect("a constant pattern that the tests compile")
 });
 
 /// The rule and the fix of a finding about a typing mistake.
-type Slip = (String, &'static str);
+type Typo = (String, &'static str);
 
 /// Whether the values are paths of files or directories.
 fn is_path(key: &Key) -> bool {
@@ -48,21 +48,21 @@ fn is_invisible(letter: char) -> bool {
 }
 
 /// The text that an editor shows: files are read as Latin-1, and mostly written as UTF-8.
-fn as_in_editor(text: &str) -> String {
+fn redecode_as_utf8(text: &str) -> String {
     let bytes = text.chars().map(|letter| u8::try_from(letter).ok());
     let bytes: Option<Vec<u8>> = bytes.collect();
     let decoded = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
     decoded.unwrap_or_else(|| text.to_owned())
 }
 
-fn find_invisible(text: &str, part: &str) -> Option<Slip> {
+fn find_invisible(text: &str, part: &str) -> Option<Typo> {
     let code = u32::from(text.chars().find(|letter| is_invisible(*letter))?);
     let rule = format!("has the invisible character U+{code:04X} in its {part}");
     Some((rule, "remove the character, or type the line again"))
 }
 
-fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
-    let shown = as_in_editor(raw);
+fn find_typo_in_value(key: &Key, raw: &str) -> Option<Typo> {
+    let shown = redecode_as_utf8(raw);
     let text = keys::trim(&shown);
     let entries = keys::split_list(text);
     let has_relative_path = entries.iter().any(|path| !path.starts_with('/'));
@@ -72,7 +72,7 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
         return Some(slip);
     }
 
-    let (rule, fix) = if !is_expression && VARIABLE.is_match(text) {
+    let (rule, fix) = if !is_expression && TEMPLATE_VARIABLE.is_match(text) {
         let fix = "write the value, or use ${env:NAME} with config.providers";
         ("has a variable that no config provider replaced", fix)
     } else if key.kind == Kind::Password {
@@ -103,12 +103,12 @@ fn find_in_value(key: &Key, raw: &str) -> Option<Slip> {
     Some((rule.to_owned(), fix))
 }
 
-impl Review<'_> {
+impl ConfigChecker<'_> {
     /// Reports typing mistakes in names and values. It runs after the other checks, to explain
     /// their errors.
-    pub(crate) fn slips(&mut self) {
+    pub(crate) fn check_typos(&mut self) {
         for (name, text) in self.values.texts() {
-            let shown = as_in_editor(name);
+            let shown = redecode_as_utf8(name);
             let intended = shown.replace(is_invisible, "");
             let Some(key) = keys::find_prefixed(&intended) else {
                 continue;
@@ -120,18 +120,18 @@ impl Review<'_> {
                 // config.
                 self.findings
                     .retain(|old| old.key != unknown || old.refuses());
-                self.report_slip(&intended, slip);
-            } else if let Some(slip) = find_in_value(key, text)
+                self.report_typo(&intended, slip);
+            } else if let Some(slip) = find_typo_in_value(key, text)
                 && !self.values.is_unresolved(name)
             {
-                self.report_slip(name, slip);
+                self.report_typo(name, slip);
             }
         }
     }
 
     /// Appends a typing mistake to the error about its config, because a failed start shows only
     /// errors. If the config has no error, the mistake becomes a warning.
-    fn report_slip(&mut self, name: &str, (rule, fix): Slip) {
+    fn report_typo(&mut self, name: &str, (rule, fix): Typo) {
         let is_error = |finding: &&mut Finding| finding.key == name && finding.refuses();
         if let Some(error) = self.findings.iter_mut().find(is_error) {
             error.rule = format!("{} (it {rule})", error.rule);

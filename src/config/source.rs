@@ -14,7 +14,7 @@ use super::providers::{self, Environment};
 use super::redaction::Redaction;
 use super::{properties, secret_names, unknown};
 
-/// The input of all checks.
+/// The properties of a file with its overrides applied, before they are parsed and checked.
 #[derive(Default)]
 pub(crate) struct Source {
     pub(crate) pairs: Pairs,
@@ -72,7 +72,8 @@ impl Source {
     }
 
     fn merge(&mut self, lines: Vec<Line>, overrides: &[Override]) {
-        // Only the value that wins has a finding.
+        // If a property is set several times, only its effective value is checked for a joined
+        // secret.
         let mut joined_secrets = BTreeMap::new();
 
         for mut line in lines {

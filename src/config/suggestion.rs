@@ -13,7 +13,7 @@ pub(crate) fn with_suggestion(name: &str, fix: &str) -> String {
     }
 
     let known = keys::all().map(|key| key.name);
-    match secret_names::nearest(known, &name.to_ascii_lowercase()) {
+    match secret_names::nearest_name(known, &name.to_ascii_lowercase()) {
         Some(meant) => format!("{fix} (did you mean {meant}?)"),
         None => fix.to_owned(),
     }

@@ -1,16 +1,16 @@
-//! Names that no key of Kafka 4.4 or kraftd has.
+//! Classifies property names that are not configs of Kafka 4.4 or kraftd.
 
 use kraftd_core::keys;
 
 use super::finding::Severity::{Unsupported, Warning};
-use super::finding::{RENAME, UNREAD, Usage};
+use super::finding::{UNKNOWN_CONFIG_FIX, UNKNOWN_CONFIG_RULE, ConfigUsage};
 
 /// The key of Strimzi's metrics reporter that kraftd reads, also with `.enable`.
 pub(crate) const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";
 
 /// Configs of Kafka 3.9 that its controller obeys or refuses, and what to do about them.
 #[rustfmt::skip]
-const REMOVED: [(&str, &str); 5] = [
+const REMOVED_CONFIGS: [(&str, &str); 5] = [
     ("control.plane.listener.name", "KRaft has controller.listener.names instead"),
     ("delegation.token.master.key", "use delegation.token.secret.key"),
     ("eligible.leader.replicas.enable", "the feature eligible.leader.replicas.version replaced it"),
@@ -19,7 +19,8 @@ const REMOVED: [(&str, &str); 5] = [
 ];
 
 /// The other configs that 4.0 has removed. A controller of 3.9 does not need them either.
-const OF_KAFKA_3: &str = "alter.config.policy.kraft.compatibility.enable auto.include.jmx.reporter \
+const KAFKA_3_CONFIGS: &str = "alter.config.policy.kraft.compatibility.enable \
+    auto.include.jmx.reporter \
     broker.id.generation.enable controlled.shutdown.max.retries \
     controlled.shutdown.retry.backoff.ms group.coordinator.new.enable group.share.enable \
     group.share.max.groups inter.broker.protocol.version leader.imbalance.per.broker.percentage \
@@ -38,7 +39,7 @@ const OF_KAFKA_3: &str = "alter.config.policy.kraft.compatibility.enable auto.in
 
 /// The prefixes of plugins that brokers run: Strimzi's quotas and metrics reporter, Cruise Control,
 /// tiered storage, and the support agent of Confluent's build of Apache Kafka.
-const OF_PLUGINS: [&str; 7] = [
+const PLUGIN_PREFIXES: [&str; 7] = [
     "client.quota.callback.static.",
     "confluent.support.",
     "cruise.control.",
@@ -54,37 +55,37 @@ pub(crate) fn is_of_confluent_server(name: &str) -> bool {
 }
 
 pub(crate) fn is_of_plugin(name: &str) -> bool {
-    OF_PLUGINS.iter().any(|prefix| name.starts_with(prefix))
+    PLUGIN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether Kafka 3.9 has a config of this name, and 4.0 has removed it.
 pub(crate) fn is_removed(name: &str) -> bool {
-    let names = REMOVED.iter().map(|(removed, _)| *removed);
+    let names = REMOVED_CONFIGS.iter().map(|(removed, _)| *removed);
     names
-        .chain(OF_KAFKA_3.split(' '))
+        .chain(KAFKA_3_CONFIGS.split(' '))
         .any(|removed| removed == name)
 }
 
 /// What kraftd does with a property whose name is not in the table of configs.
-pub(crate) fn usage(name: &str) -> Usage {
+pub(crate) fn usage(name: &str) -> ConfigUsage {
     // The operator chooses a part of the names for config providers and for ranges of policies.
     if name.starts_with("config.providers.")
         || name.starts_with(REPORTER_LISTENER)
         || keys::range_key(name).is_some()
     {
-        return Usage::Fine;
+        return ConfigUsage::Fine;
     }
 
-    if let Some((_, fix)) = REMOVED.iter().find(|(removed, _)| *removed == name) {
-        return Usage::Problem(Warning, "was removed in Kafka 4.0", fix);
+    if let Some((_, fix)) = REMOVED_CONFIGS.iter().find(|(removed, _)| *removed == name) {
+        return ConfigUsage::Problem(Warning, "was removed in Kafka 4.0", fix);
     }
     if is_of_plugin(name) || is_removed(name) {
-        return Usage::Unused;
+        return ConfigUsage::Unused;
     }
 
     if name.starts_with("kraftd.") {
         let fix = "correct the name or remove it";
-        return Usage::Unknown(Unsupported, "kraftd has no config with this name", fix);
+        return ConfigUsage::Unknown(Unsupported, "kraftd has no config with this name", fix);
     }
-    Usage::Unknown(Warning, UNREAD, RENAME)
+    ConfigUsage::Unknown(Warning, UNKNOWN_CONFIG_RULE, UNKNOWN_CONFIG_FIX)
 }

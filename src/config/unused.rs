@@ -10,7 +10,7 @@ use super::redaction::Redaction;
 use super::unknown;
 
 /// The most names in the note.
-const SHOWN_MAX: usize = 8;
+const NAMES_SHOWN_MAX: usize = 8;
 
 /// Metrics reporters that do nothing on a controller, or whose port kraftd serves itself.
 const KNOWN_REPORTERS: [&str; 3] = [
@@ -21,7 +21,7 @@ const KNOWN_REPORTERS: [&str; 3] = [
 
 /// Whether an operator would miss what a config does in the Java controller: it loads a class that
 /// reports metrics, or that does the cryptography. The other configs only tune the JVM process.
-pub(crate) fn is_missed(key: &Key, value: &Value) -> bool {
+pub(crate) fn names_unsupported_class(key: &Key, value: &Value) -> bool {
     let is_known = |class: &String| KNOWN_REPORTERS.iter().any(|start| class.starts_with(start));
     match (key.name, value) {
         ("metric.reporters" | "kafka.metrics.reporters", Value::List(classes)) => {
@@ -60,7 +60,7 @@ pub(crate) fn note(mut names: Vec<String>, redaction: &Redaction) -> Option<Find
     names.sort();
 
     let names = Vec::from_iter(names.iter().map(|name| redaction.shown_name(name)));
-    let key = first_names(&names, SHOWN_MAX);
+    let key = first_names(&names, NAMES_SHOWN_MAX);
     let rule = "only brokers, plugins or the Java controller need these configs";
     let fix = "no change is needed";
     Some(FindingKind::Unused.finding(Severity::Note, &key, rule, fix))

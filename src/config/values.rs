@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use kraftd_core::types::quote;
 
-use super::finding::{Finding, FindingKind, Severity, Usage, shown_value};
+use super::finding::{Finding, FindingKind, Severity, ConfigUsage, shown_value};
 use super::pairs::Pairs;
 use super::provided::Provided;
 use super::secret_names::PEM_MARK;
 use super::suggestion::with_suggestion;
 use super::{unknown, unused};
 
-/// The keys without a default that a file must set, and how.
-const REQUIRED: [(&str, &str); 3] = [
+/// The configs that `server.properties` must set, each with the fix if it is missing.
+const REQUIRED_CONFIGS: [(&str, &str); 3] = [
     (
         "controller.listener.names",
         "set controller.listener.names to the name of an entry in listeners",
@@ -23,7 +23,7 @@ const REQUIRED: [(&str, &str); 3] = [
     ("process.roles", "set process.roles=controller"),
 ];
 
-/// What the file sets, and the value of every key of the table that has one.
+/// The properties as they are set, and the parsed value or default of every known config.
 #[derive(Debug)]
 pub(crate) struct Values {
     values: BTreeMap<&'static str, Value>,
@@ -47,7 +47,7 @@ impl Values {
 
     /// Adds a finding for each config that a node must have, and that is not set.
     pub(crate) fn check_required(&self, findings: &mut Vec<Finding>) {
-        for (key, fix) in REQUIRED {
+        for (key, fix) in REQUIRED_CONFIGS {
             if self.text_of(key).is_none() {
                 findings.push(self.finding(Severity::Error, key, "must be set", fix));
             }
@@ -79,7 +79,7 @@ impl Values {
                     _ => Severity::Error,
                 };
                 let rule = format!("must be {}", key.expected_instead_of(text));
-                findings.push(self.finding(severity, key.name, &rule, &correction(key)));
+                findings.push(self.finding(severity, key.name, &rule, &invalid_value_fix(key)));
             }
             _ => {}
         }
@@ -97,15 +97,15 @@ impl Values {
     }
 
     /// Adds the findings about the names of keys: those that kraftd does not support, and those
-    /// that nothing reads. Returns the names of the [unused](Usage::Unused) ones.
-    pub(crate) fn review_names(&self, findings: &mut Vec<Finding>) -> Vec<String> {
+    /// that nothing reads. Returns the names of the [unused](ConfigUsage::Unused) ones.
+    pub(crate) fn check_names(&self, findings: &mut Vec<Finding>) -> Vec<String> {
         let has_pem = self.pairs.keys().any(|name| is_pem(name));
         if has_pem {
             let rule = "the lines of a multi-line PEM value are read as separate properties";
             let fix = "write the value on one line, with spaces in place of the line breaks";
             findings.push(FindingKind::Value.finding(Severity::Warning, PEM_MARK, rule, fix));
         }
-        findings.extend(self.confluent_server());
+        findings.extend(self.check_confluent_configs());
 
         let mut unused_names = Vec::new();
         for (name, entry) in &self.pairs {
@@ -119,12 +119,12 @@ impl Values {
                 None => unknown::usage(name),
             };
             match usage {
-                Usage::Fine => {}
-                Usage::Unused => unused_names.push(name.clone()),
-                Usage::Problem(severity, rule, fix) => {
+                ConfigUsage::Fine => {}
+                ConfigUsage::Unused => unused_names.push(name.clone()),
+                ConfigUsage::Problem(severity, rule, fix) => {
                     findings.push(self.finding(severity, name, rule, fix));
                 }
-                Usage::Unknown(severity, rule, fix) => findings.push(Finding {
+                ConfigUsage::Unknown(severity, rule, fix) => findings.push(Finding {
                     kind: FindingKind::Unknown,
                     ..self.finding(severity, name, rule, &with_suggestion(name, fix))
                 }),
@@ -135,7 +135,7 @@ impl Values {
 
     /// One warning for all configs of Confluent Server. It is no refusal, because many files for
     /// Apache Kafka have such lines from an example.
-    fn confluent_server(&self) -> Option<Finding> {
+    fn check_confluent_configs(&self) -> Option<Finding> {
         let mut names = self.pairs.keys();
         let name = names.find(|name| unknown::is_of_confluent_server(name))?;
         let rule = "is a config of Confluent Server, which is unsupported: its metadata has \
@@ -227,7 +227,7 @@ impl Values {
 }
 
 /// What to do about an invalid value.
-pub(crate) fn correction(key: &Key) -> String {
+pub(crate) fn invalid_value_fix(key: &Key) -> String {
     // Never advise to remove a config whose name contains one of these parts: a protection would
     // end, or a broker that shares the file would delete messages.
     let protective = [
@@ -242,7 +242,7 @@ pub(crate) fn correction(key: &Key) -> String {
         Some(text) if !text.is_empty() => {
             format!("correct it, or remove it for the default {text}")
         }
-        _ if REQUIRED.iter().any(|(name, _)| *name == key.name) => "correct it".to_owned(),
+        _ if REQUIRED_CONFIGS.iter().any(|(name, _)| *name == key.name) => "correct it".to_owned(),
         _ => "correct it, or remove it".to_owned(),
     }
 }
@@ -273,28 +273,28 @@ fn plugin_fix(key: &Key) -> &'static str {
 }
 
 /// What kraftd does with this value of a key.
-pub(crate) fn usage(key: &Key, value: Option<&Value>) -> Usage {
+pub(crate) fn usage(key: &Key, value: Option<&Value>) -> ConfigUsage {
     let Some(value) = value.filter(|value| !is_default(key, Some(value))) else {
-        return Usage::Fine;
+        return ConfigUsage::Fine;
     };
     let text = value.to_string();
     match key.reader {
-        Reader::Plugins if (key.name, &*text) == keys::STRIMZI_PRINCIPALS => Usage::Fine,
-        Reader::Plugins if (key.name, &*text) == keys::STRIMZI_QUOTAS => Usage::Problem(
+        Reader::Plugins if (key.name, &*text) == keys::STRIMZI_PRINCIPALS => ConfigUsage::Fine,
+        Reader::Plugins if (key.name, &*text) == keys::STRIMZI_QUOTAS => ConfigUsage::Problem(
             Severity::Note,
             "turns controller_mutation_rate off, as in the Java controller; the plugin's quotas \
              apply only to brokers",
             "if you need controller_mutation_rate, set this config only on the brokers",
         ),
-        Reader::Plugins => Usage::Problem(Severity::Unsupported, key.about, plugin_fix(key)),
-        Reader::Java if unused::is_missed(key, value) => Usage::Problem(
+        Reader::Plugins => ConfigUsage::Problem(Severity::Unsupported, key.about, plugin_fix(key)),
+        Reader::Java if unused::names_unsupported_class(key, value) => ConfigUsage::Problem(
             Severity::Warning,
             "has no effect in kraftd, which loads no Java class",
             "keep it only if the Java controller or brokers share these configs",
         ),
-        Reader::Brokers if key.shipped == Some(&text) => Usage::Fine,
-        Reader::Java | Reader::Brokers => Usage::Unused,
-        _ => Usage::Fine,
+        Reader::Brokers if key.shipped == Some(&text) => ConfigUsage::Fine,
+        Reader::Java | Reader::Brokers => ConfigUsage::Unused,
+        _ => ConfigUsage::Fine,
     }
 }
 

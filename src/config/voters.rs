@@ -9,7 +9,7 @@ use regex::Regex;
 use super::model::HostPort;
 
 /// The address to listen on all interfaces. No peer can connect to it.
-pub(crate) const WILDCARD: &str = "0.0.0.0";
+pub(crate) const WILDCARD_HOST: &str = "0.0.0.0";
 
 /// A host and a port. As in Java's tools, a protocol before them is ignored.
 static HOST_PORT: LazyLock<Regex> = LazyLock::new(|| {
@@ -30,10 +30,10 @@ pub enum AddressError {
 
 /// Parses `id@host:port` entries. As in Java, the last entry of an id counts.
 pub fn parse(entries: &[String]) -> Result<BTreeMap<NodeId, HostPort>, AddressError> {
-    entries.iter().map(|entry| voter(entry)).collect()
+    entries.iter().map(|entry| parse_voter(entry)).collect()
 }
 
-fn voter(entry: &str) -> Result<(NodeId, HostPort), AddressError> {
+fn parse_voter(entry: &str) -> Result<(NodeId, HostPort), AddressError> {
     let malformed = || AddressError::MalformedVoter {
         entry: entry.to_owned(),
     };
@@ -41,21 +41,21 @@ fn voter(entry: &str) -> Result<(NodeId, HostPort), AddressError> {
     let id = id.parse().map_err(|_| AddressError::InvalidId {
         entry: entry.to_owned(),
     })?;
-    let address = host_port(rest).ok_or_else(malformed)?;
+    let address = parse_host_port(rest).ok_or_else(malformed)?;
     Ok((NodeId(id), address))
 }
 
 /// Parses `host:port` entries.
 pub fn parse_servers(entries: &[String]) -> Result<Vec<HostPort>, AddressError> {
     let server = |entry: &String| {
-        host_port(entry).ok_or_else(|| AddressError::MalformedServer {
+        parse_host_port(entry).ok_or_else(|| AddressError::MalformedServer {
             entry: entry.clone(),
         })
     };
     entries.iter().map(server).collect()
 }
 
-fn host_port(text: &str) -> Option<HostPort> {
+fn parse_host_port(text: &str) -> Option<HostPort> {
     let groups = HOST_PORT.captures(text)?;
     Some(HostPort {
         host: groups[1].to_owned(),
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn address_is_displayed_as_it_is_parsed() {
         for text in ["[::1]:1", "a:1"] {
-            assert_eq!(host_port(text).unwrap().to_string(), text);
+            assert_eq!(parse_host_port(text).unwrap().to_string(), text);
         }
     }
 }

@@ -13,7 +13,7 @@ use yaml_rust2::scanner::{ScanError, TScalarStyle};
 /// The deepest nesting that is accepted. Real files have less than ten levels.
 const DEPTH_MAX: usize = 64;
 /// The limit on the estimated memory of a document with its aliases expanded.
-const BYTES_MAX: usize = 16 << 20;
+const DOCUMENT_BYTES_MAX: usize = 16 << 20;
 /// The estimated memory of one node, without its text and its children.
 const NODE_OVERHEAD_BYTES: usize = 64;
 /// The most text that is parsed again, in total, after lines were indented.
@@ -44,7 +44,7 @@ pub enum Error {
     Nul,
     #[error("it has more than {DEPTH_MAX} levels")]
     TooDeep,
-    #[error("it expands to more than {} MiB", BYTES_MAX >> 20)]
+    #[error("it expands to more than {} MiB", DOCUMENT_BYTES_MAX >> 20)]
     TooLarge,
 }
 
@@ -94,7 +94,7 @@ impl Node {
     }
 
     /// The estimated memory, and the number of levels.
-    fn measure(&self) -> (usize, usize) {
+    fn bytes_and_depth(&self) -> (usize, usize) {
         let children = match self {
             Self::Null => return (NODE_OVERHEAD_BYTES, 0),
             Self::Text(text) => return (NODE_OVERHEAD_BYTES + text.len(), 0),
@@ -105,7 +105,7 @@ impl Node {
         let mut bytes = NODE_OVERHEAD_BYTES;
         let mut levels = 0;
         for (key, child) in children {
-            let (child_bytes, child_levels) = child.measure();
+            let (child_bytes, child_levels) = child.bytes_and_depth();
             bytes += key.len() + child_bytes;
             levels = levels.max(child_levels);
         }
@@ -114,7 +114,7 @@ impl Node {
 }
 
 /// A list or map whose end is still to come.
-struct Open {
+struct OpenCollection {
     /// The nodes read so far. In a map, keys and values alternate.
     children: Vec<Node>,
     anchor: usize,
@@ -184,7 +184,7 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
     });
 
     let mut parser = Parser::new(letters);
-    let mut open: Vec<Open> = Vec::new();
+    let mut open: Vec<OpenCollection> = Vec::new();
     let mut anchored: BTreeMap<usize, Node> = BTreeMap::new();
     let mut total_bytes = 0;
 
@@ -200,11 +200,11 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
                     return Err(Error::TooDeep);
                 }
                 let children = Vec::new();
-                open.push(Open { children, anchor });
+                open.push(OpenCollection { children, anchor });
                 continue;
             }
             Event::SequenceEnd | Event::MappingEnd => {
-                let Open { children, anchor } = open.pop().expect("the parser pairs the events");
+                let OpenCollection { children, anchor } = open.pop().expect("the parser pairs the events");
                 match event {
                     Event::SequenceEnd => (Node::List(children), anchor),
                     _ => (map_of(children), anchor),
@@ -213,7 +213,7 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
             Event::Scalar(text, style, anchor, _) => (scalar(text, style), anchor),
             Event::Alias(id) => {
                 let node = anchored.get(&id).cloned().unwrap_or_default();
-                let (bytes, levels) = node.measure();
+                let (bytes, levels) = node.bytes_and_depth();
                 total_bytes += bytes;
                 if open.len() + levels > DEPTH_MAX {
                     return Err(Error::TooDeep);
@@ -225,10 +225,10 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
 
         total_bytes += NODE_OVERHEAD_BYTES;
         if anchor != NO_ANCHOR {
-            total_bytes += node.measure().0;
+            total_bytes += node.bytes_and_depth().0;
             anchored.insert(anchor, node.clone());
         }
-        if total_bytes > BYTES_MAX {
+        if total_bytes > DOCUMENT_BYTES_MAX {
             return Err(Error::TooLarge);
         }
 

@@ -42,12 +42,12 @@ impl BootstrapAddresses<'_> {
     }
 }
 
-fn invalid(key: &str, rule: &str, fix: &str) -> Finding {
+fn invalid_value(key: &str, rule: &str, fix: &str) -> Finding {
     FindingKind::Value.finding(Severity::Error, key, rule, fix)
 }
 
 fn parse_servers(key: &str, text: &str) -> Result<Vec<HostPort>, Finding> {
-    // A voter has its id before the address.
+    // Entries of `controller.quorum.voters` begin with `ID@`, which is dropped.
     let addresses = entries(text).filter_map(|entry| entry.rsplit('@').next());
     let addresses = addresses.map(|address| address.trim().to_owned());
     let mut distinct = Vec::new();
@@ -59,12 +59,13 @@ fn parse_servers(key: &str, text: &str) -> Result<Vec<HostPort>, Finding> {
 
     voters::parse_servers(&distinct).map_err(|error| {
         let fix = "write it as host:port,host:port";
-        invalid(key, &error.to_string(), fix).showing(Some(text))
+        invalid_value(key, &error.to_string(), fix).showing(Some(text))
     })
 }
 
-/// The given addresses, or else the controllers in the file; `None` if neither has an entry.
-pub(super) fn servers(
+/// The bootstrap addresses that the caller has given, or else the controllers that the config
+/// lists; `None` if neither has an entry.
+pub(super) fn bootstrap_servers(
     pairs: &Pairs,
     given: Option<&BootstrapAddresses<'_>>,
 ) -> Option<Result<Vec<HostPort>, Finding>> {
@@ -73,7 +74,7 @@ pub(super) fn servers(
         return Some(given.parse());
     }
 
-    // Even an empty flag replaces the bootstrap servers of a node's file.
+    // A flag with addresses overrides `controller.quorum.bootstrap.servers` even if it is empty.
     let keys = [QUORUM_SERVERS, VOTERS, BOOTSTRAP_CONTROLLERS].into_iter();
     let mut keys = keys.skip(usize::from(given.is_some()));
     let key = keys.find(|key| has_entry(text(pairs, key)))?;
@@ -81,7 +82,7 @@ pub(super) fn servers(
 }
 
 /// The first controller listener of a node's file, in capitals.
-pub(super) fn listener(pairs: &Pairs) -> Option<String> {
+pub(super) fn first_controller_listener(pairs: &Pairs) -> Option<String> {
     let first = entries(text(pairs, CONTROLLER_NAMES)).next();
     first.map(str::to_uppercase)
 }
@@ -107,7 +108,7 @@ pub(super) fn protocol(pairs: &Pairs) -> Result<SecurityProtocol, Finding> {
     listeners::protocol(name.trim()).ok_or_else(|| {
         let name = quote(name);
         let rule = format!("'{name}' is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
-        invalid(key, &rule, "")
+        invalid_value(key, &rule, "")
     })
 }
 
@@ -119,7 +120,7 @@ pub(super) fn timeout(pairs: &Pairs, key: &str) -> Result<Option<Duration>, Find
         Ok(ms @ 1..=0x7fff_ffff) => Ok(Some(Duration::from_millis(ms))),
         _ => {
             let fix = format!("use a number of milliseconds from 1 to {}", i32::MAX);
-            Err(invalid(key, "is not a valid duration", &fix).showing(Some(&entry.text)))
+            Err(invalid_value(key, "is not a valid duration", &fix).showing(Some(&entry.text)))
         }
     }
 }

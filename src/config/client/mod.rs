@@ -18,7 +18,7 @@ pub use self::connection::BootstrapAddresses;
 pub use self::names::{ClientNames, ConfigPlace, ConfigSource, NamedBy};
 pub use self::properties::API_TIMEOUT;
 use self::properties::{
-    BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, QUORUM_SERVERS, REQUEST_TIMEOUT, SELECTORS, entries,
+    BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, QUORUM_SERVERS, REQUEST_TIMEOUT, CONNECTION_CONFIGS, entries,
     text,
 };
 use super::finding::{Finding, InvalidConfig, Severity};
@@ -27,7 +27,7 @@ use super::names::{AUTHORIZER, CONTROLLER_NAMES, ROLES};
 use super::origin::{Override, PropertyOrigin, PropertyOrigins};
 use super::pairs::{Entry, Pairs};
 use super::provided::Provided;
-use super::review::{Facts, Review};
+use super::review::{ParsedConfigs, ConfigChecker};
 pub use super::scope::PeerKind;
 use super::scope::{CONTROLLER_MECHANISM, Scope};
 use super::slips::DIRECTORY_KEYS;
@@ -110,8 +110,8 @@ fn read_source(file: Option<&Path>, overrides: &[Override]) -> Result<Source, Cl
     let refuse = |findings| ClientConfigError::Invalid(InvalidConfig(findings));
     let mut source = Source::read(file, overrides).map_err(|finding| refuse(vec![finding]))?;
 
-    // A value that was cut before a joined secret is always an error here, because a client also
-    // uses configs that a controller ignores.
+    // A stray backslash that joins a secret property to a value is always an error here, because a
+    // client also uses configs that a controller ignores.
     let mut findings = std::mem::take(&mut source.joined_secrets);
     for finding in &mut findings {
         finding.severity = Severity::Unsupported;
@@ -120,7 +120,7 @@ fn read_source(file: Option<&Path>, overrides: &[Override]) -> Result<Source, Cl
 }
 
 /// Selects the HTTP listener: `--http` wins over the file, and the file over the default.
-fn choose_http(source: &mut Source, options: &ClientOptions<'_>, is_of_other_node: bool) {
+fn choose_http_listener(source: &mut Source, options: &ClientOptions<'_>, is_of_other_node: bool) {
     let of_file = source.pairs.remove(HTTP_LISTENER);
     let Some(default) = options.default_http else {
         return;
@@ -151,18 +151,19 @@ impl ClientConfig {
         let overrides = Override::of_arguments(options.overrides);
         let mut source = read_source(options.file, &overrides)?;
 
-        // The config of a drill leads to the drill, and not to the real voters that it lists.
+        // With the config of a restore drill, connect to the drill's node, and not to the real
+        // voters that the config lists.
         super::drill::isolate(&mut source.pairs, &source.origins);
         if options.is_offline {
             let pairs = &mut source.pairs;
-            pairs.retain(|key, _| !SELECTORS.contains(&key.as_str()));
+            pairs.retain(|key, _| !CONNECTION_CONFIGS.contains(&key.as_str()));
         }
 
         let peers = options.servers.as_ref().map(|given| given.peers);
         let peers = peers.unwrap_or(PeerKind::Controllers);
-        let servers = match connection::servers(&source.pairs, options.servers.as_ref()) {
+        let servers = match connection::bootstrap_servers(&source.pairs, options.servers.as_ref()) {
             Some(servers) => servers,
-            None if options.is_offline => Ok(unused_servers()),
+            None if options.is_offline => Ok(placeholder_servers()),
             None if peers == PeerKind::Brokers => return Err(ClientConfigError::NoBroker),
             None if source.pairs.contains_key(BOOTSTRAP_SERVERS) => {
                 return Err(ClientConfigError::OnlyBrokers);
@@ -170,7 +171,7 @@ impl ClientConfig {
             None => return Err(ClientConfigError::NoController),
         };
 
-        let listener = connection::listener(&source.pairs);
+        let listener = connection::first_controller_listener(&source.pairs);
         let listener = listener.unwrap_or_else(|| "CONTROLLER".to_owned());
         let is_of_node = source.pairs.contains_key(ROLES);
         let prefix = listener_prefix(&listener);
@@ -180,9 +181,9 @@ impl ClientConfig {
             return Err(ClientConfigError::UselessOverride { key });
         }
 
-        // The HTTP port in a controller's file is that controller's.
+        // Ignore the HTTP listener in a controller's config: the controller itself uses that port.
         let is_overridden = overrides.iter().any(|one| one.key == HTTP_LISTENER);
-        choose_http(&mut source, options, is_of_node && !is_overridden);
+        choose_http_listener(&mut source, options, is_of_node && !is_overridden);
 
         let as_argument = options.file.map(|file| ConfigPlace::Argument(file.into()));
         let place = options.place.clone().or(as_argument).unwrap_or_default();
@@ -206,7 +207,7 @@ impl ClientConfig {
         source.pairs.remove(HTTP_LISTENER);
         Ok(Self::build(
             source,
-            Ok(unused_servers()),
+            Ok(placeholder_servers()),
             "BROKER_CLIENT".to_owned(),
             PeerKind::Brokers,
             ConfigPlace::BrokerClientConfig,
@@ -235,22 +236,22 @@ impl ClientConfig {
         let prefix = listener_prefix(&listener);
         let mut refusals = Vec::new();
 
-        let protocol = take(connection::protocol(&pairs), &mut refusals);
-        let servers = take(servers, &mut refusals).unwrap_or_default();
+        let protocol = ok_or_record(connection::protocol(&pairs), &mut refusals);
+        let servers = ok_or_record(servers, &mut refusals).unwrap_or_default();
 
         let mut request_timeout = None;
         let mut api_timeout = None;
         let mut ignored = Vec::new();
         if !is_of_node {
-            let mut timeout = |key| take(connection::timeout(&pairs, key), &mut refusals).flatten();
+            let mut timeout = |key| ok_or_record(connection::timeout(&pairs, key), &mut refusals).flatten();
             api_timeout = timeout(API_TIMEOUT);
             // No single request may take longer than the whole call.
             request_timeout =
                 timeout(REQUEST_TIMEOUT).map(|limit| limit.min(api_timeout.unwrap_or(limit)));
-            ignored = properties::ignored(&pairs, &prefix, &source.redaction);
+            ignored = properties::ignored_properties(&pairs, &prefix, &source.redaction);
         }
 
-        let mut replica = read_shared(&pairs, &listener, &mut refusals);
+        let mut replica = read_shared_configs(&pairs, &listener, &mut refusals);
         replica.redaction = source.redaction;
         replica.quorum.bootstrap_servers.clone_from(&servers);
         if let Some(timeout) = request_timeout {
@@ -263,7 +264,7 @@ impl ClientConfig {
         let names = ClientNames {
             place,
             jaas_section: None,
-            listener: connection::listener(&pairs),
+            listener: connection::first_controller_listener(&pairs),
             has_controller_mechanism: pairs.contains_key(CONTROLLER_MECHANISM),
         };
         let mut security = replica.scope(&listener);
@@ -285,8 +286,8 @@ impl ClientConfig {
         }
     }
 
-    /// Adds the findings about the files that the config names, and gives all their origins.
-    /// Returns the warnings.
+    /// Merges the errors about invalid properties with `of_files`, the findings about keystores and
+    /// other files, and adds where each property is set. Returns the warnings.
     ///
     /// # Errors
     /// All findings, if at least one of them refuses.
@@ -307,38 +308,38 @@ impl ClientConfig {
 
 /// Checks the configs that a client has in common with a controller, and adds the refusals.
 /// Warnings are left out, because they concern listeners and directories.
-fn read_shared(all: &Pairs, listener: &str, refusals: &mut Vec<Finding>) -> Config {
+fn read_shared_configs(all: &Pairs, listener: &str, refusals: &mut Vec<Finding>) -> Config {
     let prefix = listener_prefix(listener);
     let mut pairs = all.clone();
     pairs.retain(|key, _| properties::is_shared(key, &prefix));
     // With any authorizer, HTTP allows only what ACLs and super.users allow.
     if entries(text(&pairs, AUTHORIZER)).next().is_some() {
-        let standard = Entry::of(authorizer::STANDARD);
+        let standard = Entry::of(authorizer::STANDARD_AUTHORIZER);
         pairs.insert(AUTHORIZER.to_owned(), standard);
     }
 
     let mut findings = kafka_3::drop_empty_values(&mut pairs);
     let values = Values::read(pairs, &mut findings);
-    values.review_names(&mut findings);
+    values.check_names(&mut findings);
     let names = [listener.to_owned()];
-    Review::run_for_client(&values, &names, &mut findings);
+    ConfigChecker::run_for_client(&values, &names, &mut findings);
     refusals.extend(findings.into_iter().filter(Finding::refuses));
 
     Config {
         controller_listener_names: names.to_vec(),
         provided: Provided::of(all),
         jaas_file: jaas::File::read(jvm::options()),
-        ..assembly::config(&values, Facts::default())
+        ..assembly::build_config(&values, ParsedConfigs::default())
     }
 }
 
-fn take<T>(result: Result<T, Finding>, refusals: &mut Vec<Finding>) -> Option<T> {
+fn ok_or_record<T>(result: Result<T, Finding>, refusals: &mut Vec<Finding>) -> Option<T> {
     result.map_err(|finding| refusals.push(finding)).ok()
 }
 
 /// A placeholder address. An observer's directory records an address even if the process connects
 /// to no controller.
-fn unused_servers() -> Vec<HostPort> {
+fn placeholder_servers() -> Vec<HostPort> {
     let host = "localhost".to_owned();
     vec![HostPort { host, port: 9093 }]
 }

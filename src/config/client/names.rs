@@ -10,7 +10,7 @@ use kraftd_core::keys::BROKER_CLIENT_CONFIG;
 
 use crate::scope::{CLIENT_MECHANISM, CONTROLLER_MECHANISM};
 
-/// What has given a command the path of a client config.
+/// The flag, environment variable or profile that has named a command's client config.
 #[derive(Debug)]
 pub enum NamedBy {
     Flag(String),
@@ -95,8 +95,9 @@ impl fmt::Display for ConfigPlace {
     }
 }
 
-/// A node's `server.properties` can serve as a client config, and has other properties for the
-/// security protocol and the SASL mechanism.
+/// The file and the property names that an error message tells the user to correct. They vary,
+/// because a node's `server.properties` can serve as a client config, and has other properties for
+/// the security protocol and the SASL mechanism.
 #[derive(Clone, Debug, Default)]
 pub struct ClientNames {
     pub(super) place: ConfigPlace,

@@ -19,7 +19,7 @@ pub(super) const REQUEST_TIMEOUT: &str = "request.timeout.ms";
 pub const API_TIMEOUT: &str = "default.api.timeout.ms";
 
 /// The properties that select the controllers and the security protocol.
-pub(super) const SELECTORS: [&str; 6] = [
+pub(super) const CONNECTION_CONFIGS: [&str; 6] = [
     BOOTSTRAP_CONTROLLERS,
     CONTROLLER_NAMES,
     PROTOCOL,
@@ -29,7 +29,7 @@ pub(super) const SELECTORS: [&str; 6] = [
 ];
 
 /// The prefixes of the configs that a client or an observer has in common with a controller.
-const SHARED: [&str; 20] = [
+const SHARED_PREFIXES: [&str; 20] = [
     "allow.everyone.if.no.acl.found",
     "authorizer.class.name",
     "controller.quorum.fetch.",
@@ -55,21 +55,21 @@ const SHARED: [&str; 20] = [
 /// Whether a client reads `key` as a controller does. `prefix` is that of the listener to which it
 /// connects.
 pub(super) fn is_shared(key: &str, prefix: &str) -> bool {
-    key.starts_with(prefix) || SHARED.iter().any(|start| key.starts_with(start))
+    key.starts_with(prefix) || SHARED_PREFIXES.iter().any(|start| key.starts_with(start))
 }
 
 /// Whether `--override` may set `key`.
 pub(super) fn may_override(key: &str, prefix: &str, is_of_node: bool) -> bool {
     let is_timeout = !is_of_node && [REQUEST_TIMEOUT, API_TIMEOUT].contains(&key);
-    is_shared(key, prefix) || SELECTORS.contains(&key) || is_timeout
+    is_shared(key, prefix) || CONNECTION_CONFIGS.contains(&key) || is_timeout
 }
 
 /// The properties of a client's file that have no effect, as a message may name them.
-pub(super) fn ignored(pairs: &Pairs, prefix: &str, redaction: &Redaction) -> Vec<String> {
+pub(super) fn ignored_properties(pairs: &Pairs, prefix: &str, redaction: &Redaction) -> Vec<String> {
     let applies = |key: &str| {
         let is_known = keys::find_prefixed(key).is_some() || key == CLIENT_MECHANISM;
         (is_shared(key, prefix) && is_known && !key.starts_with("socket."))
-            || SELECTORS.contains(&key)
+            || CONNECTION_CONFIGS.contains(&key)
             || [REQUEST_TIMEOUT, API_TIMEOUT, BOOTSTRAP_SERVERS].contains(&key)
             || key.starts_with("config.providers")
     };

@@ -7,7 +7,7 @@ use super::tokens::{Token, Tokens};
 
 /// The config that holds a JAAS entry.
 pub const KEY: &str = "sasl.jaas.config";
-const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
+const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
 /// A login module with its options.
 #[derive(Clone, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum EntryError {
     SeveralModules { count: usize },
     #[error("does not start with the class of a login module")]
     MissingModule,
-    #[error("needs one of these words after the login module: {}", FLAGS.join(", "))]
+    #[error("needs one of these words after the login module: {}", CONTROL_FLAGS.join(", "))]
     InvalidFlag,
     #[error("does not end with ';' (outside of quotes, '/' starts a comment)")]
     Unterminated,
@@ -50,12 +50,12 @@ pub enum EntryError {
 
 /// Parses the value of `sasl.jaas.config`.
 pub fn parse(text: &str) -> Result<Entry, EntryError> {
-    parse_one(text).map_err(|error| special_space(text).unwrap_or(error))
+    parse_one(text).map_err(|error| non_ascii_space_error(text).unwrap_or(error))
 }
 
 /// The error for a text that would be valid with ASCII spaces. Java takes any other space for a
 /// letter, and an operator cannot see the difference.
-fn special_space(text: &str) -> Option<EntryError> {
+fn non_ascii_space_error(text: &str) -> Option<EntryError> {
     let is_special = |letter: char| letter.is_whitespace() && !letter.is_ascii();
     // The file is read as Latin-1, in which the no-break space of UTF-8 has two characters.
     let text = text.replace("\u{c2}\u{a0}", "\u{a0}");
@@ -112,7 +112,7 @@ fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, EntryError> 
 /// Checks the word after the login module.
 pub(super) fn check_flag(flag: Option<String>) -> Result<(), EntryError> {
     let flag = flag.unwrap_or_default();
-    if !FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) {
+    if !CONTROL_FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) {
         return Err(EntryError::InvalidFlag);
     }
     Ok(())

@@ -13,8 +13,8 @@ use crate::properties::{self, ReadError};
 
 /// The system property that names the file.
 pub const PROPERTY: &str = "java.security.auth.login.config";
-const SERVER: &str = "KafkaServer";
-const CLIENT: &str = "KafkaClient";
+const SERVER_SECTION: &str = "KafkaServer";
+const CLIENT_SECTION: &str = "KafkaClient";
 
 /// The entries of each section.
 type Sections = BTreeMap<String, Vec<Entry>>;
@@ -83,7 +83,7 @@ impl PartialEq for File {
     }
 }
 
-/// What a file has for one listener.
+/// The section of a JAAS file that applies to one listener.
 #[derive(Clone, Debug)]
 pub struct Section {
     /// The names of the section and the file, which findings show in place of a config's name.
@@ -97,9 +97,9 @@ pub struct Section {
 impl File {
     /// Reads the file that `options` name.
     pub fn read(options: &Options) -> Option<Self> {
-        // A second `=` tells Java to read no other file.
+        // In `-DPROPERTY==FILE`, the second `=` tells Java to read no other JAAS file.
         let name = options.property(PROPERTY)?.trim_start_matches('=');
-        let path = locate(name, options);
+        let path = resolve_path(name, options);
         let text = match &path {
             Ok(path) => properties::read_text(Path::new(path)).map_err(FileError::Read),
             Err(error) => Err(FileError::Path(*error)),
@@ -116,10 +116,10 @@ impl File {
     /// `KafkaServer`. A client uses `KafkaClient`.
     pub fn section(&self, listener: &str) -> Section {
         let names = if self.is_for_client {
-            vec![CLIENT.to_owned()]
+            vec![CLIENT_SECTION.to_owned()]
         } else {
-            let of_listener = format!("{}.{SERVER}", listener.to_lowercase());
-            vec![of_listener, SERVER.to_owned()]
+            let of_listener = format!("{}.{SERVER_SECTION}", listener.to_lowercase());
+            vec![of_listener, SERVER_SECTION.to_owned()]
         };
         let found = match &self.sections {
             Ok(sections) => names
@@ -144,8 +144,8 @@ impl File {
 }
 
 /// The path of a file whose name may be a URL and may contain system properties.
-fn locate(name: &str, options: &Options) -> Result<String, PathError> {
-    let name = expand(name, options).ok_or(PathError::UndefinedProperty)?;
+fn resolve_path(name: &str, options: &Options) -> Result<String, PathError> {
+    let name = expand_properties(name, options).ok_or(PathError::UndefinedProperty)?;
     let url = name
         .split_once(':')
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"));
@@ -164,7 +164,7 @@ fn locate(name: &str, options: &Options) -> Result<String, PathError> {
     Ok(percent_decode_str(path).decode_utf8_lossy().into_owned())
 }
 
-/// Reads the text of a file.
+/// Parses the text of a JAAS file into its sections.
 ///
 /// # Errors
 /// The line and the rule that it breaks.
@@ -215,7 +215,7 @@ fn parse_section(tokens: &mut Tokens, properties: &Options) -> Result<Vec<Entry>
             expect_sign(tokens.next(), '=', SectionError::InvalidOption)?;
             let written = word(tokens.next()).ok_or(SectionError::InvalidOption)?;
             // A value that expands to nothing counts as undefined.
-            let value = expand(&written, properties)
+            let value = expand_properties(&written, properties)
                 .filter(|value| !value.is_empty() || written.is_empty())
                 .ok_or(SectionError::UndefinedProperty)?;
             options.insert(key, value);
@@ -228,7 +228,7 @@ fn parse_section(tokens: &mut Tokens, properties: &Options) -> Result<Vec<Entry>
 }
 
 /// Replaces each `${NAME}` by a system property, but not `${{NAME}}`. `None` if one is not set.
-fn expand(mut rest: &str, properties: &Options) -> Option<String> {
+fn expand_properties(mut rest: &str, properties: &Options) -> Option<String> {
     let mut text = String::new();
     while let Some((before, after)) = rest.split_once("${") {
         let close = if after.starts_with('{') { "}}" } else { "}" };
@@ -262,15 +262,15 @@ mod tests {
             "file:///etc/kafka/a%20b",
             "FILE://LocalHost/etc/kafka/a%20b#part",
         ] {
-            assert_eq!(locate(name, &options).unwrap(), "/etc/kafka/a b", "{name}");
+            assert_eq!(resolve_path(name, &options).unwrap(), "/etc/kafka/a b", "{name}");
         }
-        assert_eq!(locate("file:a", &options).unwrap(), "a");
-        assert_eq!(locate("/a%20#b", &options).unwrap(), "/a%20#b");
+        assert_eq!(resolve_path("file:a", &options).unwrap(), "a");
+        assert_eq!(resolve_path("/a%20#b", &options).unwrap(), "/a%20#b");
         for (name, error) in [
             ("${other}/a", PathError::UndefinedProperty),
             ("file://etc/a", PathError::RemoteHost),
         ] {
-            assert_eq!(locate(name, &options), Err(error), "{name}");
+            assert_eq!(resolve_path(name, &options), Err(error), "{name}");
         }
     }
 }

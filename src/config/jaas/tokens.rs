@@ -66,9 +66,9 @@ impl Tokens {
             match first {
                 '\0'..=' ' => self.at += 1,
                 '/' => self.skip_comment(),
-                '0'..='9' | '.' | '-' => return Some(self.number()),
-                '"' => return Some(Token::Text(self.quoted(first))),
-                '\'' => return Some(Token::Single(self.quoted(first))),
+                '0'..='9' | '.' | '-' => return Some(self.read_number()),
+                '"' => return Some(Token::Text(self.read_quoted(first))),
+                '\'' => return Some(Token::Single(self.read_quoted(first))),
                 _ if self.is_word(first) => {
                     let rest = &self.text[self.at..];
                     let end = rest.iter().position(|letter| !self.is_word(*letter));
@@ -85,7 +85,7 @@ impl Tokens {
     }
 
     /// Reads a number; a `-` without one is a sign.
-    fn number(&mut self) -> Token {
+    fn read_number(&mut self) -> Token {
         let is_numeric = |letter: char| letter == '.' || letter.is_ascii_digit();
         if self.peek() == Some('-') {
             self.at += 1;
@@ -107,7 +107,7 @@ impl Tokens {
     }
 
     /// Reads from an opening quote up to the closing one, or to the end of the line.
-    fn quoted(&mut self, quote: char) -> String {
+    fn read_quoted(&mut self, quote: char) -> String {
         self.at += 1;
 
         let mut text = String::new();
@@ -117,7 +117,7 @@ impl Tokens {
             }
             self.at += 1;
             match next {
-                '\\' => text.extend(self.escape()),
+                '\\' => text.extend(self.read_escape()),
                 _ if next == quote => break,
                 _ => text.push(next),
             }
@@ -126,7 +126,7 @@ impl Tokens {
     }
 
     /// Reads what follows a backslash in a quoted text.
-    fn escape(&mut self) -> Option<char> {
+    fn read_escape(&mut self) -> Option<char> {
         let first = self.read()?;
         let Some(mut code) = first.to_digit(8) else {
             return Some(match first {

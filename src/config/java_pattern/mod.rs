@@ -136,9 +136,9 @@ fn with_escaped_dashes(pattern: &str) -> String {
     escaped
 }
 
-/// The flags at one place of a pattern.
+/// The inline flags, such as `(?i)`, that are in effect at one position of a pattern.
 #[derive(Clone, Copy, Default)]
-struct Modes {
+struct PatternFlags {
     ignores_case: bool,
     is_multi_line: bool,
     has_dot_for_all: bool,
@@ -147,7 +147,7 @@ struct Modes {
 #[derive(Default)]
 struct Translator {
     text: String,
-    modes: Modes,
+    modes: PatternFlags,
 }
 
 impl Translator {
@@ -163,8 +163,8 @@ impl Translator {
             Ast::Dot(_) if self.modes.has_dot_for_all => self.text.push_str("(?s:.)"),
             Ast::Dot(_) => self.text.push_str(r"[^\n\r\x{85}\x{2028}\x{2029}]"),
             Ast::Assertion(assertion) => self.add_assertion(&assertion.kind)?,
-            Ast::ClassPerl(class) => self.text.push_str(perl(class)),
-            Ast::ClassUnicode(class) => self.add_named(class)?,
+            Ast::ClassPerl(class) => self.text.push_str(ascii_perl_class(class)),
+            Ast::ClassUnicode(class) => self.add_named_class(class)?,
             Ast::ClassBracketed(class) => self.add_class(class)?,
             Ast::Repetition(repetition) => self.add_repetition(repetition)?,
             Ast::Group(group) => self.add_group(group)?,
@@ -281,8 +281,8 @@ impl Translator {
             ClassSetItem::Literal(literal) => self.add_range(literal.c, literal.c),
             ClassSetItem::Range(range) => self.add_range(range.start.c, range.end.c),
             ClassSetItem::Ascii(_) => return Err(SyntaxError::PosixClass),
-            ClassSetItem::Unicode(class) => self.add_named(class)?,
-            ClassSetItem::Perl(class) => self.text.push_str(perl(class)),
+            ClassSetItem::Unicode(class) => self.add_named_class(class)?,
+            ClassSetItem::Perl(class) => self.text.push_str(ascii_perl_class(class)),
             ClassSetItem::Bracketed(class) => self.add_class(class)?,
             ClassSetItem::Union(all) => {
                 all.items.iter().try_for_each(|item| self.add_item(item))?
@@ -317,7 +317,7 @@ impl Translator {
 
     /// Translates the name of one of Java's ASCII classes. `regex` is compiled without tables for
     /// others.
-    fn add_named(&mut self, class: &ClassUnicode) -> Result<(), SyntaxError> {
+    fn add_named_class(&mut self, class: &ClassUnicode) -> Result<(), SyntaxError> {
         let name = match &class.kind {
             ClassUnicodeKind::Named(name) => name.as_str(),
             _ => "",
@@ -339,7 +339,7 @@ impl Translator {
 
 /// Spells out `\d`, `\s`, `\w` or a negation of one. These are classes of ASCII in Java, but of
 /// Unicode in `regex`.
-fn perl(class: &ClassPerl) -> &'static str {
+fn ascii_perl_class(class: &ClassPerl) -> &'static str {
     match (&class.kind, class.negated) {
         (ClassPerlKind::Digit, false) => "[0-9]",
         (ClassPerlKind::Digit, true) => "[^0-9]",

@@ -13,7 +13,7 @@ const THRESHOLD_FILTER: &str = "ThresholdFilter";
 
 /// A config in any format, with its variables expanded.
 #[derive(Default)]
-pub(super) struct Written {
+pub(super) struct Log4jConfig {
     pub(super) root: Logger,
     /// The other loggers, by name.
     pub(super) named: BTreeMap<String, Logger>,
@@ -25,13 +25,13 @@ pub(super) struct Written {
 #[derive(Default)]
 pub(super) struct Logger {
     pub(super) level: Option<String>,
-    pub(super) appenders: References,
+    pub(super) appenders: AppenderRefs,
     /// `false` keeps the logger's events from the appenders of the root logger.
     pub(super) additivity: Option<String>,
 }
 
 /// The names of appenders, each with the least level that the reference lets pass.
-pub(super) type References = Vec<(String, Option<String>)>;
+pub(super) type AppenderRefs = Vec<(String, Option<String>)>;
 
 #[derive(Default)]
 pub(super) struct Appender {
@@ -39,7 +39,7 @@ pub(super) struct Appender {
     pub(super) kind: String,
     pub(super) file: Option<String>,
     /// The appenders to which an asynchronous one passes its events.
-    pub(super) targets: References,
+    pub(super) targets: AppenderRefs,
     pub(super) filters: Filters,
 }
 
@@ -68,14 +68,14 @@ impl Filters {
     }
 }
 
-pub(super) fn properties(mut properties: Properties, options: &Options) -> Written {
+pub(super) fn parse_properties(mut properties: Properties, options: &Options) -> Log4jConfig {
     let of_log4j_1 = ["log4j.rootLogger", "log4j.rootCategory", "log4j.appender."];
     let is_of_log4j_1 = |key: &String| of_log4j_1.iter().any(|start| key.starts_with(start));
     let is_log4j_1 = properties.keys().any(is_of_log4j_1);
 
     // In log4j 1, any property of the file can serve as a variable.
     let prefix = if is_log4j_1 { "" } else { "property." };
-    let defined = below(&properties, prefix).map(|(name, value)| (name.to_owned(), value.clone()));
+    let defined = with_prefix(&properties, prefix).map(|(name, value)| (name.to_owned(), value.clone()));
     let variables = Variables::new(options, defined.collect());
 
     // Expand before the values are split: one variable can hold a level and an appender.
@@ -84,14 +84,14 @@ pub(super) fn properties(mut properties: Properties, options: &Options) -> Writt
     }
 
     if is_log4j_1 {
-        log4j_1(&properties)
+        parse_log4j_1(&properties)
     } else {
-        log4j_2(&properties)
+        parse_log4j_2(&properties)
     }
 }
 
 /// The properties below `prefix`, without it.
-fn below<'a>(
+fn with_prefix<'a>(
     properties: &'a Properties,
     prefix: &str,
 ) -> impl Iterator<Item = (&'a str, &'a String)> {
@@ -109,15 +109,15 @@ fn level_and_appenders(text: &str) -> Logger {
     }
 }
 
-fn log4j_1(properties: &Properties) -> Written {
-    let mut written = Written::default();
+fn parse_log4j_1(properties: &Properties) -> Log4jConfig {
+    let mut written = Log4jConfig::default();
     written.filters.threshold = properties.get("log4j.threshold").cloned();
     let root = properties.get("log4j.rootLogger");
     if let Some(root) = root.or_else(|| properties.get("log4j.rootCategory")) {
         written.root = level_and_appenders(root);
     }
 
-    let loggers = below(properties, "log4j.logger.").chain(below(properties, "log4j.category."));
+    let loggers = with_prefix(properties, "log4j.logger.").chain(with_prefix(properties, "log4j.category."));
     for (name, text) in loggers {
         let logger = Logger {
             additivity: properties.get(&format!("log4j.additivity.{name}")).cloned(),
@@ -126,7 +126,7 @@ fn log4j_1(properties: &Properties) -> Written {
         written.named.insert(name.to_owned(), logger);
     }
 
-    for (key, value) in below(properties, "log4j.appender.") {
+    for (key, value) in with_prefix(properties, "log4j.appender.") {
         let (name, option) = key.split_once('.').unwrap_or((key, ""));
         let appender = written.appenders.entry(name.to_owned()).or_default();
         match option.to_lowercase().as_str() {
@@ -139,11 +139,11 @@ fn log4j_1(properties: &Properties) -> Written {
     written
 }
 
-fn log4j_2(properties: &Properties) -> Written {
-    let mut written = Written {
+fn parse_log4j_2(properties: &Properties) -> Log4jConfig {
+    let mut written = Log4jConfig {
         root: logger_of_log4j_2(properties, "rootLogger"),
         filters: filters_of_log4j_2(properties, "filter."),
-        ..Written::default()
+        ..Log4jConfig::default()
     };
 
     // An id groups the properties of one logger or appender, and one of these has its name.
@@ -167,7 +167,7 @@ fn log4j_2(properties: &Properties) -> Written {
 
 /// For each property `PREFIX ID SUFFIX`: its key without the suffix, and its value.
 fn ids_with(properties: &Properties, prefix: &str, suffix: &str) -> Vec<(String, String)> {
-    let found = below(properties, prefix).filter_map(|(key, value)| {
+    let found = with_prefix(properties, prefix).filter_map(|(key, value)| {
         let id = key.strip_suffix(suffix)?;
         Some((format!("{prefix}{id}"), value.clone()))
     });
@@ -186,7 +186,7 @@ fn logger_of_log4j_2(properties: &Properties, id: &str) -> Logger {
 }
 
 /// The appenders that the properties of a logger or appender refer to.
-fn references(properties: &Properties, id: &str) -> References {
+fn references(properties: &Properties, id: &str) -> AppenderRefs {
     let references = ids_with(properties, &format!("{id}."), ".ref").into_iter();
     let level_of = |reference: &str| properties.get(&format!("{reference}.level")).cloned();
     Vec::from_iter(references.map(|(reference, name)| (name, level_of(&reference))))
@@ -202,7 +202,7 @@ fn filters_of_log4j_2(properties: &Properties, prefix: &str) -> Filters {
     filters
 }
 
-pub(super) fn tree(document: &Node, options: &Options) -> Written {
+pub(super) fn parse_tree(document: &Node, options: &Options) -> Log4jConfig {
     let config = field(document, "Configuration");
     let defined = field(field(config, "Properties"), "Property").items();
     let defined = defined.iter().filter_map(|property| {
@@ -211,9 +211,9 @@ pub(super) fn tree(document: &Node, options: &Options) -> Written {
     });
     let reader = TreeReader(Variables::new(options, defined.collect()));
 
-    let mut written = Written {
+    let mut written = Log4jConfig {
         filters: reader.filters(config),
-        ..Written::default()
+        ..Log4jConfig::default()
     };
     for (kind, appenders) in field(config, "Appenders").entries() {
         for node in appenders.items() {
@@ -261,7 +261,7 @@ impl TreeReader<'_> {
         field(node, key).text().map(|text| self.0.expand(text))
     }
 
-    fn references(&self, node: &Node) -> References {
+    fn references(&self, node: &Node) -> AppenderRefs {
         let read = |reference| Some((self.text(reference, "ref")?, self.text(reference, "level")));
         let references = field(node, "AppenderRef").items();
         references.iter().filter_map(read).collect()

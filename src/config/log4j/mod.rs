@@ -13,19 +13,19 @@ use std::path::{Path, PathBuf};
 use kraftd_core::keys::loggers::{Level, Loggers};
 use kraftd_core::types::quote;
 
-use self::formats::Written;
+use self::formats::Log4jConfig;
 pub use self::outputs::{AuthorizerFile, Outputs, Unsupported};
 use super::jvm::Options;
 use super::{properties, yaml};
 
 /// The system properties that name the config, in the order in which log4j 2 tries them.
-const OF_LOG4J_2: [&str; 3] = [
+const LOG4J_2_PROPERTIES: [&str; 3] = [
     "log4j2.configurationFile",
     "log4j.configurationFile",
-    OF_LOG4J_1,
+    LOG4J_1_PROPERTY,
 ];
 /// The system property that names the config for log4j 1, which Kafka 3.9 uses.
-const OF_LOG4J_1: &str = "log4j.configuration";
+const LOG4J_1_PROPERTY: &str = "log4j.configuration";
 /// The system property with which Kafka's scripts pass `LOG_DIR`. They always set it, so it does
 /// not show that the operator wants files.
 pub const LOG_DIR: &str = "kafka.logs.dir";
@@ -64,7 +64,7 @@ enum Cause {
 /// # Errors
 /// The file cannot be read or understood.
 pub fn read(options: &Options) -> Result<Option<Logging>, Error> {
-    let Some(location) = location(options) else {
+    let Some(location) = config_location(options) else {
         return Ok(None);
     };
     let path = location.strip_prefix("file://");
@@ -83,26 +83,26 @@ pub fn read(options: &Options) -> Result<Option<Logging>, Error> {
 
 /// The config that the JVM's log4j would read. After an upgrade of Kafka, the options often name
 /// one for each version of log4j, and the class path decides.
-fn location(options: &Options) -> Option<&str> {
+fn config_location(options: &Options) -> Option<&str> {
     let named = |property| options.property(property).filter(|path| !path.is_empty());
     let class_path = options.class_path().unwrap_or_default();
     let has_log4j_1 = class_path.contains("reload4j") && !class_path.contains("log4j-core");
 
-    let of_log4j_1 = if has_log4j_1 { named(OF_LOG4J_1) } else { None };
-    of_log4j_1.or_else(|| OF_LOG4J_2.into_iter().find_map(named))
+    let of_log4j_1 = if has_log4j_1 { named(LOG4J_1_PROPERTY) } else { None };
+    of_log4j_1.or_else(|| LOG4J_2_PROPERTIES.into_iter().find_map(named))
 }
 
-fn parse(path: &Path, options: &Options) -> Result<Written, Cause> {
+fn parse(path: &Path, options: &Options) -> Result<Log4jConfig, Cause> {
     let text = properties::read_text(path).map_err(Cause::Unreadable)?;
     let extension = path.extension().unwrap_or_default().to_string_lossy();
     let written = match extension.to_lowercase().as_str() {
         _ if text.trim_start().starts_with('<') => return Err(Cause::Xml),
         "yaml" | "yml" | "json" | "jsn" => {
-            formats::tree(&yaml::parse(&text).map_err(Cause::Yaml)?, options)
+            formats::parse_tree(&yaml::parse(&text).map_err(Cause::Yaml)?, options)
         }
         _ => {
             let pairs = properties::parse(&text).map_err(Cause::Properties)?;
-            formats::properties(pairs.into_iter().collect(), options)
+            formats::parse_properties(pairs.into_iter().collect(), options)
         }
     };
 
@@ -113,7 +113,7 @@ fn parse(path: &Path, options: &Options) -> Result<Written, Cause> {
     Ok(written)
 }
 
-impl Written {
+impl Log4jConfig {
     fn loggers(&self) -> Loggers {
         let root = self.root.level.as_deref().and_then(level_named);
         let named = self.named.iter().filter_map(|(name, logger)| {

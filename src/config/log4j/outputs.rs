@@ -9,11 +9,11 @@ use kraftd_core::controller::security::authorize::AUTHORIZER_LOGGER;
 use kraftd_core::keys::loggers::Level;
 use kraftd_core::types::quote;
 
-use super::formats::{Appender, Logger, Written};
+use super::formats::{Appender, Logger, Log4jConfig};
 use super::{LOG_DIR, level_named};
 use crate::jvm::Options;
 
-/// kraftd's outputs.
+/// Where kraftd writes its log, and from which level on, according to a log4j config.
 #[derive(Debug)]
 pub struct Outputs {
     pub file: Option<PathBuf>,
@@ -60,7 +60,7 @@ impl fmt::Display for Unsupported {
 }
 
 /// An appender that gets the events of a logger.
-struct Reached<'a> {
+struct ReachedAppender<'a> {
     name: &'a str,
     appender: &'a Appender,
     /// The strictest threshold on the way to the appender.
@@ -76,7 +76,7 @@ struct Destinations {
 }
 
 impl Outputs {
-    pub(super) fn of(written: &Written, options: &Options) -> Self {
+    pub(super) fn of(written: &Log4jConfig, options: &Options) -> Self {
         let mut unsupported = Vec::new();
         let mut destinations_of = |logger, default_name| {
             let log_dir = options.property(LOG_DIR).map(Path::new);
@@ -98,7 +98,8 @@ impl Outputs {
         });
 
         Self {
-            // A file has one writer, which also rolls it.
+            // If the authorizer logs to the root logger's file, it gets no writer of its own: two
+            // writers would both roll that file.
             authorizer: authorizer.filter(|own| file.as_ref() != Some(&own.path)),
             file,
             file_threshold: file_threshold.unwrap_or(Level::Off),
@@ -114,7 +115,7 @@ impl Destinations {
     /// Chooses among the appenders of `logger`, and adds what kraftd ignores to `unsupported`.
     fn of(
         logger: &Logger,
-        written: &Written,
+        written: &Log4jConfig,
         default_path: Option<&Path>,
         unsupported: &mut Vec<Unsupported>,
     ) -> Self {
@@ -151,7 +152,7 @@ impl Destinations {
 }
 
 /// The appenders of `logger`, and those to which they pass events, in the config's order.
-fn reached_appenders<'a>(logger: &'a Logger, written: &'a Written) -> Vec<Reached<'a>> {
+fn reached_appenders<'a>(logger: &'a Logger, written: &'a Log4jConfig) -> Vec<ReachedAppender<'a>> {
     let overall = threshold_of(written.filters.threshold.as_ref());
     let mut lists = vec![(&logger.appenders, overall)];
     let mut seen = BTreeSet::new();
@@ -167,7 +168,7 @@ fn reached_appenders<'a>(logger: &'a Logger, written: &'a Written) -> Vec<Reache
                     .min(threshold_of(level.as_ref()))
                     .min(threshold_of(appender.filters.threshold.as_ref()));
                 lists.push((&appender.targets, threshold));
-                reached.push(Reached {
+                reached.push(ReachedAppender {
                     name,
                     appender,
                     threshold,

@@ -14,7 +14,7 @@ use crate::providers::Environment;
 use crate::source::Source;
 use crate::{Config, Finding, FindingKind, Purpose, Severity, review_source};
 
-/// What this machine can say about a file without errors.
+/// The result of checking a derived `server.properties` that has no definite error.
 pub enum Checked {
     /// The file of a controller, with the warnings about the keys that the move has set.
     Controller(Box<Config>, Vec<Finding>),

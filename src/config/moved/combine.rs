@@ -1,5 +1,6 @@
-//! The file of a broker that becomes a voter. One file now serves both roles, so each key has one
-//! value. The controller's configs must stay, and the broker's must not change unnoticed.
+//! The `server.properties` of a broker that becomes a voter. One file now serves both roles, so
+//! each config has one value. The controller's configs must stay, and the broker's must not change
+//! unnoticed.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +9,12 @@ use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 
 use super::error::{MoveError, RoleConflict};
 use super::file::NodeFile;
-use super::inherit::{inherited, listener_prefixes};
+use super::inherit::{inherited_configs, listener_prefixes};
 use crate::names::{AUTHORIZER, CONTROLLER_NAMES, EARLY_START, PROTOCOL_MAP, ROLES};
 use crate::providers::PROVIDERS;
 
 /// The configs for authorization. They conflict even if only one of the two files sets them.
-const ACCESS: [&str; 4] = [
+const AUTHORIZATION_CONFIGS: [&str; 4] = [
     AUTHORIZER,
     "super.users",
     "allow.everyone.if.no.acl.found",
@@ -21,11 +22,11 @@ const ACCESS: [&str; 4] = [
 ];
 
 /// The start of the keys for a keystore, whose certificate names one machine.
-const KEYSTORE: &str = "ssl.key";
+const KEYSTORE_PREFIX: &str = "ssl.key";
 
 /// Builds the static config of a combined node from those of a broker and a voter. `decided` has
 /// the configs for which the operator gives a value.
-pub(super) fn combined(
+pub(super) fn combined_node_file(
     broker: &NodeFile,
     voter: &NodeFile,
     decided: &BTreeSet<&str>,
@@ -40,7 +41,7 @@ pub(super) fn combined(
         file.set_list(EARLY_START, &early);
     }
 
-    let mut conflicts = BTreeSet::from(ACCESS);
+    let mut conflicts = BTreeSet::from(AUTHORIZATION_CONFIGS);
     // Only a controller reads the config for unclean elections, so the broker's line had no effect
     // so far.
     conflicts.insert(UNCLEAN_ELECTION_CONFIG);
@@ -49,7 +50,7 @@ pub(super) fn combined(
         conflicts.insert(CONTROLLER_NAMES);
     }
 
-    for key in inherited(voter) {
+    for key in inherited_configs(voter) {
         match keys::find_prefixed(key).map(|known| known.reader) {
             Some(Reader::Tls | Reader::Sasl | Reader::Java) => {}
             _ if [PROTOCOL_MAP, PROVIDERS].contains(&key) => {}
@@ -66,7 +67,7 @@ pub(super) fn combined(
     }
 
     for prefix in listener_prefixes(voter) {
-        copy_security(&mut file, broker, voter, &prefix);
+        copy_security_configs(&mut file, broker, voter, &prefix);
     }
 
     let undecided = conflicts.difference(decided).map(|key| RoleConflict {
@@ -105,17 +106,17 @@ fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
 
 /// Gives one controller listener the TLS and SASL configs that it had, below its own prefix. A
 /// broker keeps its own keystore, with which it has reached the controllers so far.
-fn copy_security(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
-    let broker_keys = security_keys(broker, prefix);
-    let voter_keys = security_keys(voter, prefix);
-    let has_keystore = broker_keys.iter().any(|name| name.starts_with(KEYSTORE));
+fn copy_security_configs(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
+    let broker_keys = security_configs(broker, prefix);
+    let voter_keys = security_configs(voter, prefix);
+    let has_keystore = broker_keys.iter().any(|name| name.starts_with(KEYSTORE_PREFIX));
 
     for name in broker_keys.union(&voter_keys) {
         let prefixed = format!("{prefix}{name}");
         let value = voter.get(&prefixed).or_else(|| voter.effective(name));
         let present = broker.get(&prefixed).or_else(|| broker.effective(name));
         if let Some(value) = value.filter(|value| Some(*value) != present)
-            && !(has_keystore && name.starts_with(KEYSTORE))
+            && !(has_keystore && name.starts_with(KEYSTORE_PREFIX))
         {
             file.set(&prefixed, value);
         }
@@ -123,7 +124,7 @@ fn copy_security(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefi
 }
 
 /// The keys for TLS and SASL that apply to the listener with this prefix, without the prefix.
-fn security_keys<'a>(file: &'a NodeFile, prefix: &str) -> BTreeSet<&'a str> {
+fn security_configs<'a>(file: &'a NodeFile, prefix: &str) -> BTreeSet<&'a str> {
     let is_security = |key: &&str| {
         let reader = keys::find_prefixed(key).map(|known| known.reader);
         matches!(reader, Some(Reader::Tls | Reader::Sasl)) && !key.starts_with("sasl.mechanism.")

@@ -8,8 +8,8 @@ use kraftd_core::types::{Host, NodeId};
 
 use super::combine;
 use super::error::{MoveError, OverrideError};
-use super::file::{Endpoint, NodeFile, machine};
-use super::inherit::inherited;
+use super::file::{Endpoint, NodeFile, normalized_host};
+use super::inherit::inherited_configs;
 use crate::model::HostPort;
 use crate::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS,
@@ -86,7 +86,7 @@ impl Target<'_> {
         with(None).chain(with(Some(id)))
     }
 
-    fn list_voters(&self, file: &mut NodeFile) {
+    fn write_voters(&self, file: &mut NodeFile) {
         let (key, other) = if self.is_static {
             (VOTERS, SERVERS)
         } else {
@@ -105,10 +105,10 @@ impl Target<'_> {
     }
 }
 
-/// The present files, by node.
+/// The current `server.properties` of each node, by node id.
 pub type Files = BTreeMap<NodeId, NodeFile>;
 
-/// The new file of one node.
+/// The new `server.properties` of one node, with the files from which it is derived.
 pub struct Derived<'a> {
     pub id: NodeId,
     pub file: NodeFile,
@@ -152,13 +152,13 @@ pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'
             Some(own) if own.is_controller() => own.clone(),
             Some(own) => {
                 let decided = target.overrides_of(id).map(|one| one.key.as_str());
-                combine::combined(own, voter, &decided.collect())?
+                combine::combined_node_file(own, voter, &decided.collect())?
             }
-            None => controller(id, voter),
+            None => new_controller_file(id, voter),
         };
 
-        listen(&mut file, voter, address);
-        target.list_voters(&mut file);
+        set_controller_listeners(&mut file, voter, address);
+        target.write_voters(&mut file);
         for property in target.overrides_of(id) {
             property.apply(&mut file);
         }
@@ -174,8 +174,8 @@ pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'
 
     for (&id, base) in files {
         if base.is_broker() && !target.voters.contains_key(&id) {
-            let mut file = broker(base);
-            target.list_voters(&mut file);
+            let mut file = broker_only_file(base);
+            target.write_voters(&mut file);
             derived.push(Derived {
                 id,
                 file,
@@ -190,7 +190,7 @@ pub fn derive<'a>(files: &'a Files, target: &Target<'_>) -> Result<Vec<Derived<'
 /// Each inherited key whose value differs among the old voters, with their values.
 pub fn differences(files: &Files) -> Vec<String> {
     let voters = Vec::from_iter(files.iter().filter(|(_, file)| file.is_controller()));
-    let mut keys = BTreeSet::from_iter(voters.iter().flat_map(|(_, file)| inherited(file)));
+    let mut keys = BTreeSet::from_iter(voters.iter().flat_map(|(_, file)| inherited_configs(file)));
     keys.retain(|key| {
         BTreeSet::from_iter(voters.iter().map(|(_, file)| file.effective(key))).len() > 1
     });
@@ -244,7 +244,7 @@ fn predecessor<'a>(
     let voters = files.iter().filter(|(_, file)| file.is_controller());
     let found = voters.min_by_key(|(old, file)| {
         let is_other_id = **old != id;
-        let is_other_machine = !file.hosts().contains(&machine(&address.host));
+        let is_other_machine = !file.hosts().contains(&normalized_host(&address.host));
         let successors = taken.iter().filter(|other| other == old).count();
         (is_other_id, is_other_machine, successors)
     });
@@ -254,28 +254,28 @@ fn predecessor<'a>(
 }
 
 /// The static config of a new controller, with what it inherits from `voter`.
-fn controller(id: NodeId, voter: &NodeFile) -> NodeFile {
+fn new_controller_file(id: NodeId, voter: &NodeFile) -> NodeFile {
     let mut file = NodeFile::empty(&voter.path);
     file.set(ROLES, "controller");
     file.set("node.id", &id.to_string());
     file.set("log.dirs", DEFAULT_DIRECTORY);
-    inherited(voter).for_each(|key| file.inherit(key, voter));
+    inherited_configs(voter).for_each(|key| file.inherit(key, voter));
     file
 }
 
 /// The static config of a node that is only a broker after the move.
-fn broker(old: &NodeFile) -> NodeFile {
+fn broker_only_file(old: &NodeFile) -> NodeFile {
     let mut file = old.clone();
     file.set_list(ROLES, &["broker".to_owned()]);
     for key in [LISTENERS, ADVERTISED, EARLY_START] {
-        file.set_list(key, &of_broker(old, key));
+        file.set_list(key, &broker_listeners(old, key));
     }
     file.remove(AUTO_JOIN);
     file
 }
 
 /// The entries of a list of listeners that are not those of the controller.
-fn of_broker(file: &NodeFile, key: &str) -> Vec<String> {
+fn broker_listeners(file: &NodeFile, key: &str) -> Vec<String> {
     let names = file.controller_listeners();
     let mut entries = file.list(key);
     let name = |entry: &str| entry.split("://").next().unwrap_or_default().to_uppercase();
@@ -285,9 +285,9 @@ fn of_broker(file: &NodeFile, key: &str) -> Vec<String> {
 
 /// Gives a voter the controller listeners of its predecessor. The first one gets `address`, and
 /// further ones keep their ports.
-fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
-    let mut bound = of_broker(file, LISTENERS);
-    let mut advertised = of_broker(file, ADVERTISED);
+fn set_controller_listeners(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
+    let mut bound = broker_listeners(file, LISTENERS);
+    let mut advertised = broker_listeners(file, ADVERTISED);
     if file.is_broker() && bound.is_empty() {
         bound.extend(file.effective(LISTENERS).map(str::to_owned));
     }
@@ -305,7 +305,7 @@ fn listen(file: &mut NodeFile, voter: &NodeFile, address: &HostPort) {
         if at == 0 {
             endpoint.port = address.port.to_string();
         }
-        if !endpoint.is_portable() && !is_same_host {
+        if !endpoint.has_portable_host() && !is_same_host {
             endpoint.host.clone_from(&address.host);
         }
         bound.push(endpoint.text());

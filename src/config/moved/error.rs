@@ -1,4 +1,4 @@
-//! Why the files of a move cannot be derived.
+//! Why `kraftd move` cannot derive the new static configs.
 
 use std::fmt;
 use std::path::PathBuf;

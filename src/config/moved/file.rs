@@ -17,15 +17,15 @@ use crate::names::{
 use crate::secret_names::{continues_secret_name, find_secret_property};
 use crate::{read_texts, voters};
 
-/// The lines of one property, or one other line.
+/// One property with its continuation lines, or one comment or blank line.
 #[derive(Clone)]
-struct Part {
+struct FileEntry {
     property: Option<Line>,
     /// The bytes of the lines, including the last line end.
     bytes: Vec<u8>,
 }
 
-impl Part {
+impl FileEntry {
     fn sets(&self, key: &str) -> bool {
         self.property.as_ref().is_some_and(|line| line.key == key)
     }
@@ -44,7 +44,7 @@ impl Part {
 pub struct NodeFile {
     /// The file that was read, or from which this one is derived.
     pub path: PathBuf,
-    parts: Vec<Part>,
+    parts: Vec<FileEntry>,
 }
 
 impl NodeFile {
@@ -63,7 +63,7 @@ impl NodeFile {
         for (number, text) in numbered_lines(&bytes) {
             match file.parts.last_mut().filter(|part| part.continues()) {
                 Some(part) => part.bytes.extend(text),
-                None => file.parts.push(Part {
+                None => file.parts.push(FileEntry {
                     property: lines.next_if(|line| line.number <= number),
                     bytes: text.to_vec(),
                 }),
@@ -120,7 +120,7 @@ impl NodeFile {
         Some(trim(&line.value))
     }
 
-    /// The property for a message, without a secret.
+    /// Formats a property as `key=value` for a message, with any secret hidden.
     pub(super) fn shown(&self, key: &str) -> String {
         let Some(line) = self.properties().rfind(|line| line.key == key) else {
             // The key is from the file of another node, whose line is not known here.
@@ -183,7 +183,7 @@ impl NodeFile {
     }
 
     /// Sets the lines of a property. They take the place of its first line, or else come last.
-    fn put(&mut self, key: &str, part: Part) {
+    fn put(&mut self, key: &str, part: FileEntry) {
         let at = self.parts.iter().position(|part| part.sets(key));
         self.remove(key);
         self.parts.insert(at.unwrap_or(self.parts.len()), part);
@@ -192,7 +192,7 @@ impl NodeFile {
     pub(super) fn set(&mut self, key: &str, value: &str) {
         let bytes = format!("{}={}\n", escape(key, "=: #!"), escape(value, "")).into_bytes();
         let property = Some(Line::unnumbered(key.to_owned(), value.to_owned()));
-        self.put(key, Part { property, bytes });
+        self.put(key, FileEntry { property, bytes });
     }
 
     /// Sets a property to a list. An empty list removes the property.
@@ -275,12 +275,12 @@ impl NodeFile {
         let endpoints = [ADVERTISED, LISTENERS].map(|key| self.endpoints(key));
         let addresses = endpoints.iter().flatten().filter_map(Endpoint::address);
         let addresses = addresses.chain(self.controller_address());
-        Vec::from_iter(addresses.map(|address| machine(&address.host)))
+        Vec::from_iter(addresses.map(|address| normalized_host(&address.host)))
     }
 }
 
 /// Normalizes a host, so that the usual ways to write it give one name.
-pub(super) fn machine(host: &str) -> String {
+pub(super) fn normalized_host(host: &str) -> String {
     match &*Host::new(host).bare() {
         "127.0.0.1" | "::1" => "localhost".to_owned(),
         bare => bare.to_lowercase(),
@@ -314,12 +314,12 @@ impl Endpoint {
     }
 
     /// Whether the host means the same on every machine.
-    pub(super) fn is_portable(&self) -> bool {
+    pub(super) fn has_portable_host(&self) -> bool {
         Host::new(&self.host).is_wildcard() || self.host.contains("${")
     }
 
     fn address(&self) -> Option<HostPort> {
-        if self.is_portable() {
+        if self.has_portable_host() {
             return None;
         }
         let port = self.port.parse().ok()?;

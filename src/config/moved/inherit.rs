@@ -1,4 +1,4 @@
-//! The keys that a new voter takes over from an old one.
+//! The configs that a new voter inherits from an old one.
 
 use kraftd_core::keys::{self, LISTENER_PREFIX, Reader};
 
@@ -7,7 +7,7 @@ use crate::names::{ADVERTISED, EARLY_START, LISTENERS, ROLES, SERVERS, VOTERS};
 use crate::providers::PROVIDERS;
 
 /// The configs that belong to one node: its id, roles, directories, listeners and voters.
-const OWN_KEYS: [&str; 14] = [
+const PER_NODE_CONFIGS: [&str; 14] = [
     ROLES,
     "node.id",
     "broker.id",
@@ -25,7 +25,7 @@ const OWN_KEYS: [&str; 14] = [
 ];
 
 /// The keys of an old voter that its controller role reads, and that hold for other nodes too.
-pub(super) fn inherited(voter: &NodeFile) -> impl Iterator<Item = &str> {
+pub(super) fn inherited_configs(voter: &NodeFile) -> impl Iterator<Item = &str> {
     let prefixes = listener_prefixes(voter);
     voter.keys().filter(move |key| {
         let is_read = match keys::find_prefixed(key) {
@@ -34,7 +34,7 @@ pub(super) fn inherited(voter: &NodeFile) -> impl Iterator<Item = &str> {
         };
         let is_of_other_listener = key.starts_with(LISTENER_PREFIX)
             && !prefixes.iter().any(|prefix| key.starts_with(prefix));
-        is_read && !is_of_other_listener && !OWN_KEYS.contains(key)
+        is_read && !is_of_other_listener && !PER_NODE_CONFIGS.contains(key)
     })
 }
 

@@ -33,15 +33,15 @@ pub(super) enum ResolveError {
     TooLong,
     #[error("EnvVarConfigProvider takes no path, but the variable has \"{}\"", quote(.path))]
     UnexpectedPath { path: String },
-    #[error("cannot read properties from {}: {cause}", shown(.path))]
+    #[error("cannot read properties from {}: {cause}", quoted_path(.path))]
     UnreadableProperties { path: PathBuf, cause: ReadError },
-    #[error("cannot read properties from {}: {cause}", shown(.path))]
+    #[error("cannot read properties from {}: {cause}", quoted_path(.path))]
     MalformedProperties { path: PathBuf, cause: Malformed },
-    #[error("cannot read properties from {}: byte {position} is not UTF-8", shown(.path))]
+    #[error("cannot read properties from {}: byte {position} is not UTF-8", quoted_path(.path))]
     PropertiesNotUtf8 { path: PathBuf, position: usize },
-    #[error("cannot read {}: {cause}", shown(.path))]
+    #[error("cannot read {}: {cause}", quoted_path(.path))]
     UnreadableFile { path: PathBuf, cause: ReadError },
-    #[error("{} is not UTF-8", shown(.path))]
+    #[error("{} is not UTF-8", quoted_path(.path))]
     NotUtf8 { path: PathBuf },
     #[error("\"{}\" is not NAMESPACE/NAME or NAME in lower case", quote(.path))]
     InvalidObjectName { path: String },
@@ -52,6 +52,6 @@ pub(super) enum ResolveError {
     Kubernetes { cause: Rc<anyhow::Error> },
 }
 
-fn shown(path: &Path) -> String {
+fn quoted_path(path: &Path) -> String {
     quote(&path.display().to_string())
 }

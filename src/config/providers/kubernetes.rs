@@ -86,7 +86,7 @@ impl<'a> Kubernetes<'a> {
     /// The values of all keys that match, in the order of the keys; `None` if no key does.
     pub(super) fn get(&self, path: &str, key: &str) -> Result<Option<String>, ResolveError> {
         let object = self.object(path)?;
-        let pattern = glob(key)?;
+        let pattern = glob_to_regex(key)?;
 
         let mut objects = self.objects.borrow_mut();
         let data = objects
@@ -128,7 +128,7 @@ pub fn is_name(text: &str) -> bool {
 }
 
 /// Translates `*`, `?` and `[...]` as in Java's globs.
-fn glob(key: &str) -> Result<Regex, ResolveError> {
+fn glob_to_regex(key: &str) -> Result<Regex, ResolveError> {
     let signs = [
         (r"\*", ".*"),
         (r"\?", "."),

@@ -28,10 +28,10 @@ pub(super) static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a constant pattern that the tests compile")
 });
 
-const CLASSES: &str = "org.apache.kafka.common.config.provider.";
+const PROVIDER_PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 pub(super) const PROVIDERS: &str = "config.providers";
 
-/// What providers read besides files.
+/// The environment variables and the Kubernetes API that config providers read. Tests replace them.
 #[derive(Clone, Copy)]
 pub(crate) struct Environment<'a> {
     pub(crate) variable: &'a dyn Fn(&str) -> Option<String>,
@@ -64,14 +64,14 @@ enum Provider<'a> {
 /// Replaces the variables of all `pairs`.
 pub(crate) fn resolve(pairs: &mut Pairs, environment: Environment<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let providers = configured(pairs, environment, &mut findings);
+    let providers = create_providers(pairs, environment, &mut findings);
     if providers.is_empty() {
         return findings;
     }
 
     let mut printed_rules = BTreeSet::new();
     for (key, entry) in pairs.iter_mut() {
-        match replace(&entry.written, &providers) {
+        match replace_variables(&entry.written, &providers) {
             Ok((text, unresolved)) => {
                 entry.text = text;
                 entry.is_unresolved = !unresolved.is_empty();
@@ -102,7 +102,7 @@ fn finding(severity: Severity, key: &str, rule: &str, fix: &str) -> Finding {
 }
 
 /// The providers of `config.providers`, by name. One that cannot be created becomes a finding.
-fn configured<'a>(
+fn create_providers<'a>(
     pairs: &Pairs,
     environment: Environment<'a>,
     findings: &mut Vec<Finding>,
@@ -119,9 +119,10 @@ fn configured<'a>(
             continue;
         };
 
-        match provider(name, class.written.trim(), pairs, environment) {
+        match create_provider(name, class.written.trim(), pairs, environment) {
             Ok(provider) => drop(providers.insert(name.to_owned(), provider)),
-            // Its variables stay as they are, in configs that kraftd does not read.
+            // An unknown provider class is no error if only configs of brokers use it: kraftd does
+            // not read those.
             Err(SetupError::UnknownClass) if serves_only_brokers(name, pairs) => {}
             Err(error) => findings.push(setup_finding(name, &error, pairs)),
         }
@@ -158,7 +159,7 @@ fn setup_finding(provider: &str, error: &SetupError, pairs: &Pairs) -> Finding {
     finding(severity, &key, &error.to_string(), fix).showing(value)
 }
 
-fn provider<'a>(
+fn create_provider<'a>(
     name: &str,
     class: &str,
     pairs: &Pairs,
@@ -179,7 +180,7 @@ fn provider<'a>(
         let provider = Kubernetes::new(kind, separator, environment.api);
         return Ok(Provider::Kubernetes(provider));
     }
-    match class.strip_prefix(CLASSES) {
+    match class.strip_prefix(PROVIDER_PACKAGE) {
         Some("EnvVarConfigProvider") => {
             let allowed = param("allowlist.pattern").map(Pattern::new).transpose();
             Ok(Provider::Environment {
@@ -193,7 +194,7 @@ fn provider<'a>(
     }
 }
 
-/// Resolves the links in a list of paths, so that [`permitted`] can compare prefixes.
+/// Resolves the links in a list of paths, so that [`allowed_path`] can compare prefixes.
 fn canonical_paths(list: &str) -> Result<Vec<PathBuf>, SetupError> {
     list.split(',')
         .map(str::to_owned)
@@ -211,7 +212,7 @@ fn canonical_paths(list: &str) -> Result<Vec<PathBuf>, SetupError> {
 type UnresolvedVariable<'a> = (&'a str, &'static str);
 
 /// The text with its variables replaced, and the variables that have no value.
-fn replace<'a>(
+fn replace_variables<'a>(
     text: &'a str,
     providers: &BTreeMap<String, Provider<'_>>,
 ) -> Result<(String, Vec<UnresolvedVariable<'a>>), ResolveError> {
@@ -258,7 +259,7 @@ impl Provider<'_> {
                     .is_none_or(|pattern| pattern.whole.is_match(key));
                 Ok(allowed.then(|| variables(key)).flatten())
             }
-            Self::Files { allowed, read } => match permitted(path, allowed.as_deref()) {
+            Self::Files { allowed, read } => match allowed_path(path, allowed.as_deref()) {
                 Some(path) => read(&path, key),
                 None => Ok(None),
             },
@@ -268,7 +269,7 @@ impl Provider<'_> {
 }
 
 /// The path, if it is inside one of the allowed ones.
-fn permitted(path: &str, allowed: Option<&[PathBuf]>) -> Option<PathBuf> {
+fn allowed_path(path: &str, allowed: Option<&[PathBuf]>) -> Option<PathBuf> {
     if path.is_empty() {
         return None;
     }

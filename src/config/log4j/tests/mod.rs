@@ -226,7 +226,7 @@ fn class_path_decides_between_the_options_of_both_versions() {
         ),
     ] {
         assert_eq!(
-            location(&Options::of(&options)),
+            config_location(&Options::of(&options)),
             Some(expected),
             "{options}"
         );
