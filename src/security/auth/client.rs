@@ -9,14 +9,14 @@ use kraftd_core::types::{Timestamp, quote};
 
 #[cfg(feature = "gssapi")]
 use super::gssapi;
-use super::jaas::{Entry, hidden};
+use super::jaas::{Entry, jaas_finding};
 use super::mechanisms::{self, Mechanism};
 use super::{ClientExchange, SaslClientError, oauth, plain, scram};
 use kraftd_config::{Finding, Scope, Severity};
 
-const MECHANISM: &str = "sasl.mechanism.controller.protocol";
-const HANDLER: &str = "sasl.client.callback.handler.class";
-const HANDLER_BUILTIN: &str =
+const MECHANISM_CONFIG: &str = "sasl.mechanism.controller.protocol";
+const HANDLER_CONFIG: &str = "sasl.client.callback.handler.class";
+const BUILT_IN_HANDLER: &str =
     "org.apache.kafka.common.security.authenticator.SaslClientCallbackHandler";
 
 /// The client side of SASL, from the same JAAS entry as the server side of the listener.
@@ -57,15 +57,15 @@ impl ClientLogin {
     /// All findings, when at least one of them refuses the start.
     pub fn new(scope: &Scope) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
         let global = scope.global();
-        let name = global.text(MECHANISM).unwrap_or_default();
+        let name = global.text(MECHANISM_CONFIG).unwrap_or_default();
         let mechanism =
-            mechanisms::find(&global, MECHANISM, &name).map_err(|finding| vec![finding])?;
+            mechanisms::find(&global, MECHANISM_CONFIG, &name).map_err(|finding| vec![finding])?;
         let own = scope.for_mechanism(&name);
-        let entry = mechanisms::entry(&own, mechanism, &name)?;
+        let entry = mechanisms::jaas_entry(&own, mechanism, &name)?;
 
         let handler = scope
-            .set(HANDLER)
-            .and_then(|class| mechanisms::plugin(scope, HANDLER, HANDLER_BUILTIN, class.0.trim()));
+            .set(HANDLER_CONFIG)
+            .and_then(|class| mechanisms::refuse_plugin(scope, HANDLER_CONFIG, BUILT_IN_HANDLER, class.0.trim()));
         let mut findings = Vec::from_iter(handler);
 
         let credential = match mechanism {
@@ -78,7 +78,7 @@ impl ClientLogin {
             Mechanism::Gssapi => Credential::Gssapi(gssapi::Initiator::new(&own, &entry)?),
             Mechanism::Plain => {
                 let (name, password) = read_credentials(&own, &entry, &mut findings);
-                findings.extend(check_own_user(&own, &entry, &name, &password));
+                findings.extend(check_accepts_local_user(&own, &entry, &name, &password));
                 Credential::Plain { name, password }
             }
             Mechanism::Scram(mechanism) => {
@@ -87,9 +87,9 @@ impl ClientLogin {
                     let rule =
                         "has a username that is not ASCII, which Kafka's SCRAM servers reject";
                     let fix = "use a username of ASCII letters";
-                    findings.push(hidden(&own, Severity::Unsupported, rule, fix));
+                    findings.push(jaas_finding(&own, Severity::Unsupported, rule, fix));
                 }
-                let token = option(&entry, scram::TOKEN_EXTENSION);
+                let token = jaas_option(&entry, scram::TOKEN_EXTENSION);
                 Credential::Scram {
                     mechanism,
                     name,
@@ -182,26 +182,26 @@ impl ClientLogin {
 
 /// The user and password of a JAAS entry. Adds a finding for each that is missing.
 fn read_credentials(scope: &Scope, entry: &Entry, findings: &mut Vec<Finding>) -> (String, String) {
-    let user = option(entry, "username");
-    let password = option(entry, "password");
+    let user = jaas_option(entry, "username");
+    let password = jaas_option(entry, "password");
     for (key, value) in [("username", user), ("password", password)] {
         if value.is_empty() {
             let peers = scope.peers();
             let rule = format!("has no {key}, so this node cannot authenticate to {peers}");
             let fix = format!("add the option {key}=\"...\"");
-            findings.push(hidden(scope, Severity::Unsupported, &rule, &fix));
+            findings.push(jaas_finding(scope, Severity::Unsupported, &rule, &fix));
         }
     }
     (user.to_owned(), password.to_owned())
 }
 
-fn option<'a>(entry: &'a Entry, key: &str) -> &'a str {
+fn jaas_option<'a>(entry: &'a Entry, key: &str) -> &'a str {
     entry.options.get(key).map_or("", String::as_str)
 }
 
 /// Warns if the entry does not accept the node's own user: controllers usually share one
 /// configuration.
-fn check_own_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> Option<Finding> {
+fn check_accepts_local_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> Option<Finding> {
     let is_known = plain::Users::new(entry).check(name, password) == Some(true);
     if is_known || name.is_empty() {
         return None;
@@ -213,5 +213,5 @@ fn check_own_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> O
         "set the option user_{user} to the same password, unless the other controllers use \
          different JAAS entries"
     );
-    Some(hidden(scope, Severity::Warning, &rule, &fix))
+    Some(jaas_finding(scope, Severity::Warning, &rule, &fix))
 }

@@ -9,10 +9,10 @@ pub use kraftd_config::jaas::{Entry, parse};
 use kraftd_config::jaas::{KEY, PROPERTY};
 use kraftd_config::{Finding, Scope, Severity};
 
-pub(super) const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
-pub(super) const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
-pub(super) const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
-const BUILT_IN: [&str; 4] = [PLAIN, SCRAM, KERBEROS, oauth::LOGIN_MODULE];
+pub(super) const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+pub(super) const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+pub(super) const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
+const BUILT_IN_MODULES: [&str; 4] = [PLAIN_MODULE, SCRAM_MODULE, KERBEROS_MODULE, oauth::LOGIN_MODULE];
 
 /// The entry of the mechanism `name`, whose login module is `module`. `scope` is the scope of the
 /// mechanism.
@@ -21,13 +21,13 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
     if let Some(text) = scope.own(KEY) {
         let entry = parse(&text.0).map_err(|error| {
             let fix = format!("write it as: {form}");
-            hidden(scope, Severity::Error, &format!("{error:#}"), &fix)
+            jaas_finding(scope, Severity::Error, &format!("{error:#}"), &fix)
         })?;
         if entry.module != module {
             let rule =
                 format!("{name} needs a different login module; Java plugins do not run in kraftd");
             let fix = format!("start the entry with {module}");
-            return Err(hidden(scope, Severity::Unsupported, &rule, &fix));
+            return Err(jaas_finding(scope, Severity::Unsupported, &rule, &fix));
         }
         return Ok(entry);
     }
@@ -39,9 +39,9 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
             } else {
                 format!("correct -D{PROPERTY}")
             };
-            hidden(scope, Severity::Error, &format!("{error:#}"), &fix)
+            jaas_finding(scope, Severity::Error, &format!("{error:#}"), &fix)
         })?;
-        return merge(scope, entries, name, module);
+        return merge_entries(scope, entries, name, module);
     }
 
     let others = match scope.set(KEY) {
@@ -64,22 +64,22 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
 
 /// Merges the options of all entries with the login module `module`. The first value of each option
 /// counts.
-fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<Entry, Finding> {
-    let is_plugin = |entry: &Entry| !BUILT_IN.contains(&entry.module.as_str());
+fn merge_entries(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<Entry, Finding> {
+    let is_plugin = |entry: &Entry| !BUILT_IN_MODULES.contains(&entry.module.as_str());
     if let Some(at) = entries.iter().position(is_plugin) {
         // The message omits the module's name: it may be a password that an unpaired quote has
         // displaced.
         let rule = format!("entry {} has a login module that is a Java plugin", at + 1);
         let fix = format!("remove the entry; {} uses {module}", quote(name));
-        return Err(hidden(scope, Severity::Unsupported, &rule, &fix));
+        return Err(jaas_finding(scope, Severity::Unsupported, &rule, &fix));
     }
 
-    let has_password = |module: &str| [PLAIN, SCRAM].contains(&module);
+    let has_password = |module: &str| [PLAIN_MODULE, SCRAM_MODULE].contains(&module);
     let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| entry.module == module);
     if own.is_empty() && !has_password(module) {
         let rule = format!("has no entry for {name}");
         let fix = format!("add an entry with {module}");
-        return Err(hidden(scope, Severity::Error, &rule, &fix));
+        return Err(jaas_finding(scope, Severity::Error, &rule, &fix));
     }
 
     // Java authenticates with the user of either module, whatever the mechanism.
@@ -98,7 +98,7 @@ fn merge(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<E
 }
 
 /// A finding on the JAAS entry, whose value is a secret.
-pub(super) fn hidden(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
+pub(super) fn jaas_finding(scope: &Scope, severity: Severity, rule: &str, fix: &str) -> Finding {
     let value = scope.own(KEY).map(|_| "[hidden]".to_owned());
     finding(severity, scope.name_of(KEY), value, rule, fix)
 }
@@ -112,7 +112,7 @@ mod tests {
     /// The entry of a mechanism on the listener CONTROLLER, with this file.
     fn found(text: &str, module: &str, is_for_client: bool) -> Result<Entry, String> {
         let path = tempfile::NamedTempFile::new().unwrap();
-        let text = text.replace("PLAIN", PLAIN).replace("SCRAM", SCRAM);
+        let text = text.replace("PLAIN", PLAIN_MODULE).replace("SCRAM", SCRAM_MODULE);
         std::fs::write(&path, text).unwrap();
         let options = format!("-Dsecret=s3 -D{PROPERTY}=={}", path.path().display());
         let mut file = File::read(&Options::of(&options)).unwrap();
@@ -132,7 +132,7 @@ mod tests {
             let row: Vec<_> = row.split('\t').collect();
             let text: String = serde_json::from_str(row[1]).unwrap();
             let java: Option<BTreeMap<String, String>> = serde_json::from_str(row[2]).ok();
-            let mut own = found(&text, PLAIN, false).ok().map(|it| it.options);
+            let mut own = found(&text, PLAIN_MODULE, false).ok().map(|it| it.options);
             let is_read =
                 |key: &str| key.starts_with("user_") || ["username", "password"].contains(&key);
             own.iter_mut()
@@ -148,7 +148,7 @@ mod tests {
         let user =
             |module, is_client| found(text, module, is_client).unwrap().options["username"].clone();
         assert_eq!(
-            [user(PLAIN, false), user(SCRAM, false), user(SCRAM, true)],
+            [user(PLAIN_MODULE, false), user(SCRAM_MODULE, false), user(SCRAM_MODULE, true)],
             ["p", "s", "c"]
         );
         assert!(
@@ -180,7 +180,7 @@ mod tests {
             ),
             ("K\0a\0f\0", "is in UTF-16"),
         ] {
-            let error = found(text, PLAIN, false).unwrap_err();
+            let error = found(text, PLAIN_MODULE, false).unwrap_err();
             assert!(error.contains(words) && !error.contains("Tea"), "{error}");
         }
     }
@@ -193,7 +193,7 @@ mod tests {
             let options = Options::of(&format!("-D{PROPERTY}={}", path.display()));
             let section = File::read(&options).unwrap().section("CONTROLLER");
             let scope = Scope::of(BTreeMap::new()).with_jaas(Some(section));
-            find(&scope, "M", PLAIN).unwrap_err().fix
+            find(&scope, "M", PLAIN_MODULE).unwrap_err().fix
         };
         assert_eq!(fix(), format!("correct -D{PROPERTY}"));
         std::fs::write(&path, "KafkaServer").unwrap();

@@ -8,11 +8,11 @@ use kraftd_core::types::scram::ScramMechanism;
 
 #[cfg(feature = "gssapi")]
 use super::gssapi;
-use super::jaas::{self, Entry, hidden};
-use super::{Credentials, JAVA_PLUGIN, ServerExchange, finding, oauth, plain, scram};
+use super::jaas::{self, Entry, jaas_finding};
+use super::{Credentials, JAVA_PLUGIN_RULE, ServerExchange, finding, oauth, plain, scram};
 use kraftd_config::{Finding, Scope, Severity};
 
-const ENABLED: &str = "sasl.enabled.mechanisms";
+const MECHANISMS_CONFIG: &str = "sasl.enabled.mechanisms";
 
 /// A mechanism, for either side of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,26 +36,26 @@ impl Mechanism {
         }
     }
 
-    /// The login module of its JAAS entries.
-    fn module(self) -> &'static str {
+    /// The login module that a JAAS entry for this mechanism must name.
+    fn login_module(self) -> &'static str {
         match self {
-            Self::Plain => jaas::PLAIN,
-            Self::Scram(_) => jaas::SCRAM,
+            Self::Plain => jaas::PLAIN_MODULE,
+            Self::Scram(_) => jaas::SCRAM_MODULE,
             Self::OauthBearer => oauth::LOGIN_MODULE,
             #[cfg(feature = "gssapi")]
-            Self::Gssapi => jaas::KERBEROS,
+            Self::Gssapi => jaas::KERBEROS_MODULE,
         }
     }
 
     /// The configs of this mechanism that name a class, each with the class that is built in.
-    fn classes(self) -> &'static [(&'static str, &'static str)] {
+    fn class_configs(self) -> &'static [(&'static str, &'static str)] {
         match self {
-            Self::Plain => &[PLAIN_HANDLER, LOGIN, LOGIN_HANDLER],
+            Self::Plain => &[PLAIN_HANDLER, DEFAULT_LOGIN, LOGIN_HANDLER],
             // No value is valid for SCRAM's server handler: Java cannot create even Kafka's handler
             // from its class name.
-            Self::Scram(_) => &[SCRAM_HANDLER, LOGIN, LOGIN_HANDLER],
+            Self::Scram(_) => &[SCRAM_HANDLER, DEFAULT_LOGIN, LOGIN_HANDLER],
             // `oauth` checks its handlers, of which Kafka has several.
-            Self::OauthBearer => &[LOGIN],
+            Self::OauthBearer => &[DEFAULT_LOGIN],
             #[cfg(feature = "gssapi")]
             Self::Gssapi => &[SERVER_HANDLER, KERBEROS_LOGIN, LOGIN_HANDLER],
         }
@@ -67,7 +67,7 @@ const PLAIN_HANDLER: (&str, &str) = (
     "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
 );
 const SCRAM_HANDLER: (&str, &str) = ("sasl.server.callback.handler.class", "");
-const LOGIN: (&str, &str) = (
+const DEFAULT_LOGIN: (&str, &str) = (
     "sasl.login.class",
     "org.apache.kafka.common.security.authenticator.DefaultLogin",
 );
@@ -90,12 +90,12 @@ const LOGIN_HANDLER: (&str, &str) = (
 pub struct Mechanisms {
     names: Vec<String>,
     /// The offered mechanisms, in the order of their names in the config.
-    offers: Vec<Offer>,
+    offers: Vec<EnabledMechanism>,
     credentials: Arc<dyn Credentials>,
-    decoys: Arc<scram::Decoys>,
+    decoys: Arc<scram::DecoySalts>,
 }
 
-struct Offer {
+struct EnabledMechanism {
     session_ms_max: Option<u64>,
     server: Server,
 }
@@ -125,19 +125,19 @@ impl Mechanisms {
         scope: &Scope,
         credentials: Arc<dyn Credentials>,
     ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
-        let names = scope.list(ENABLED);
+        let names = scope.list(MECHANISMS_CONFIG);
         let mut findings = Vec::new();
         if names.is_empty() {
             let rule = "no client can authenticate without a mechanism";
             let fix = "list at least one mechanism, for example SCRAM-SHA-512";
-            let key = scope.name_of(ENABLED);
+            let key = scope.name_of(MECHANISMS_CONFIG);
             let value = Some(String::new());
             findings.push(finding(Severity::Unsupported, key, value, rule, fix));
         }
 
         let mut offers = Vec::new();
         for name in &names {
-            match Offer::new(scope, name) {
+            match EnabledMechanism::new(scope, name) {
                 Ok((offer, warnings)) => {
                     offers.push(offer);
                     findings.extend(warnings);
@@ -153,7 +153,7 @@ impl Mechanisms {
             names,
             offers,
             credentials,
-            decoys: Arc::new(scram::Decoys::new()),
+            decoys: Arc::new(scram::DecoySalts::new()),
         };
         Ok((mechanisms, findings))
     }
@@ -204,17 +204,17 @@ impl Mechanisms {
         self.offer(mechanism)?.session_ms_max
     }
 
-    fn offer(&self, mechanism: &str) -> Option<&Offer> {
+    fn offer(&self, mechanism: &str) -> Option<&EnabledMechanism> {
         let at = self.names.iter().position(|name| name == mechanism)?;
         self.offers.get(at)
     }
 }
 
-impl Offer {
+impl EnabledMechanism {
     fn new(scope: &Scope, name: &str) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
-        let mechanism = find(scope, ENABLED, name).map_err(|finding| vec![finding])?;
+        let mechanism = find(scope, MECHANISMS_CONFIG, name).map_err(|finding| vec![finding])?;
         let scope = scope.for_mechanism(name);
-        let entry = entry(&scope, mechanism, name)?;
+        let entry = jaas_entry(&scope, mechanism, name)?;
         let session_ms = scope.number("connections.max.reauth.ms");
 
         let mut warnings = Vec::new();
@@ -224,7 +224,7 @@ impl Offer {
                 if users.is_empty() {
                     let rule = "defines no user, so no client can authenticate with PLAIN";
                     let fix = "add an option user_NAME=\"PASSWORD\" for each user";
-                    return Err(vec![hidden(&scope, Severity::Unsupported, rule, fix)]);
+                    return Err(vec![jaas_finding(&scope, Severity::Unsupported, rule, fix)]);
                 }
                 Server::Plain(Arc::new(users))
             }
@@ -276,15 +276,15 @@ pub(super) fn find(scope: &Scope, key: &str, name: &str) -> Result<Mechanism, Fi
 
 /// The JAAS entry of a mechanism on a listener, after the checks that both sides share. `scope` is
 /// the scope of the mechanism.
-pub(super) fn entry(
+pub(super) fn jaas_entry(
     scope: &Scope,
     mechanism: Mechanism,
     name: &str,
 ) -> Result<Entry, Vec<Finding>> {
-    let entry = jaas::find(scope, name, mechanism.module()).map_err(|finding| vec![finding])?;
-    let plugins = mechanism.classes().iter();
+    let entry = jaas::find(scope, name, mechanism.login_module()).map_err(|finding| vec![finding])?;
+    let plugins = mechanism.class_configs().iter();
     let plugins: Vec<_> = plugins
-        .filter_map(|(key, class)| plugin(scope, key, class, scope.own(key)?.0.trim()))
+        .filter_map(|(key, class)| refuse_plugin(scope, key, class, scope.own(key)?.0.trim()))
         .collect();
     if plugins.is_empty() {
         Ok(entry)
@@ -294,7 +294,7 @@ pub(super) fn entry(
 }
 
 /// A finding if the config `key` names a `class` other than `builtin`, which kraftd implements.
-pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Option<Finding> {
+pub(super) fn refuse_plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Option<Finding> {
     let fix = "remove the config to use Kafka's default class, which is built in";
     (class != builtin).then(|| {
         let key = scope.name_of(key);
@@ -302,7 +302,7 @@ pub(super) fn plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Op
             Severity::Unsupported,
             key,
             Some(quote(class)),
-            JAVA_PLUGIN,
+            JAVA_PLUGIN_RULE,
             fix,
         )
     })

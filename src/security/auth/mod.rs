@@ -28,7 +28,7 @@ pub use scram::is_scram_password;
 use kraftd_config::{Finding, FindingKind, Severity};
 
 /// The rule that a config breaks if it names a class other than Kafka's own.
-const JAVA_PLUGIN: &str = "is a Java plugin, which cannot run in kraftd";
+const JAVA_PLUGIN_RULE: &str = "is a Java plugin, which cannot run in kraftd";
 
 /// A finding about the SASL config with the full name `key`. `value` must contain no secret.
 pub(crate) fn finding(
@@ -58,7 +58,7 @@ pub trait ServerExchange: Send {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError>;
 }
 
-/// The result of a step.
+/// What the server does after it has processed a client's SASL token.
 #[derive(Debug)]
 pub enum ServerStep {
     /// The next token for the client; the exchange continues.

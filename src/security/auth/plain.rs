@@ -65,7 +65,7 @@ pub(super) struct Server(pub(super) Arc<Users>);
 impl ServerExchange for Server {
     fn step(&mut self, token: &[u8], _: Timestamp) -> Result<ServerStep, LoginError> {
         let text = String::from_utf8_lossy(token);
-        // Java stops counting at four.
+        // Java's error message reports at most four parts, however many the token has.
         let parts: Vec<_> = text.split('\0').take(4).collect();
         let [authorization, name, password] = parts[..] else {
             let reason = SaslServerError::PlainTokenCount { count: parts.len() };
@@ -86,7 +86,8 @@ impl ServerExchange for Server {
             return Err(fail("password not specified", reason));
         }
 
-        // Only the log shows whether the user exists.
+        // The client gets the same message for an unknown user as for a wrong password; only the
+        // log tells them apart.
         let invalid = |reason| Err(fail("Invalid username or password", reason));
         match self.0.check(name, password) {
             Some(true) => {}

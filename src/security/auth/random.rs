@@ -14,7 +14,7 @@ pub(super) fn bytes() -> [u8; 32] {
 }
 
 /// Writes 130 of `bits` as a number in base 36, as Java's `BigInteger` does.
-pub(super) fn text(bits: [u8; 32]) -> String {
+pub(super) fn to_base36(bits: [u8; 32]) -> String {
     const HALF: u32 = 65;
     let (first, rest) = bits.split_at(16);
     let half = |bytes: &[u8]| {
@@ -43,8 +43,8 @@ mod tests {
     #[test]
     fn text_is_the_number_in_base_36() {
         // java: BigInteger.ONE.shiftLeft(130).subtract(BigInteger.ONE).toString(36)
-        assert_eq!(text([0xff; 32]), "1omfro7zwmumr3umxudzyj6scf");
-        assert_eq!(text([0; 32]), "0");
-        assert_ne!(text(bytes()), text(bytes()));
+        assert_eq!(to_base36([0xff; 32]), "1omfro7zwmumr3umxudzyj6scf");
+        assert_eq!(to_base36([0; 32]), "0");
+        assert_ne!(to_base36(bytes()), to_base36(bytes()));
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct Value<'a> {
 
 /// Splits a value into its tag, its length and the following bytes. The length is `None` in BER's
 /// indefinite form.
-fn header(bytes: &[u8]) -> Option<(u8, Option<usize>, &[u8])> {
+fn split_header(bytes: &[u8]) -> Option<(u8, Option<usize>, &[u8])> {
     let (&[tag, first], rest) = bytes.split_first_chunk()?;
     match first {
         // Tag 0 only ends a value of indefinite length, and tags of several bytes are not
@@ -59,7 +59,7 @@ impl<'a> Value<'a> {
 
     /// The first value and the following bytes.
     pub(crate) fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
-        let (tag, length, after) = header(bytes)?;
+        let (tag, length, after) = split_header(bytes)?;
         let (content, rest) = after.split_at_checked(length?)?;
         // DER allows only the shortest encoding of a length.
         let is_shortest = bytes[1] < 0x80 || (content.len() >= 0x80 && bytes[2] != 0);
@@ -106,7 +106,7 @@ impl<'a> Value<'a> {
 
     /// The content as a number from 0 to `i32::MAX`, whatever the tag.
     pub(crate) fn count(self) -> Option<u32> {
-        // The first bit is the sign.
+        // A set top bit means a negative number.
         if *self.content.first()? >= 0x80 {
             return None;
         }
@@ -173,7 +173,7 @@ pub(crate) fn oid_text(content: &[u8]) -> Option<String> {
         let add = |sum: u128, byte: &u8| Some(sum.checked_mul(128)? | u128::from(byte & 0x7f));
         let number = digits.iter().try_fold(0, add)?;
 
-        // The first number encodes two components.
+        // An object identifier encodes its first two components in one number, as `40 * a + b`.
         if text.is_empty() {
             let top = (number / 40).min(2);
             write!(text, "{top}.{}", number - 40 * top).ok()?;
@@ -186,11 +186,11 @@ pub(crate) fn oid_text(content: &[u8]) -> Option<String> {
 
 /// Converts the value at the start of `bytes` from BER, which some tools write in stores.
 pub(crate) fn from_ber(mut bytes: &[u8]) -> Option<Vec<u8>> {
-    convert(&mut bytes, DEPTH_MAX)
+    ber_to_der(&mut bytes, DEPTH_MAX)
 }
 
-fn convert(bytes: &mut &[u8], depth: usize) -> Option<Vec<u8>> {
-    let (tag, length, after) = header(bytes)?;
+fn ber_to_der(bytes: &mut &[u8], depth: usize) -> Option<Vec<u8>> {
+    let (tag, length, after) = split_header(bytes)?;
     let (mut inner, rest) = after.split_at_checked(length.unwrap_or(after.len()))?;
     *bytes = rest;
     if tag & CONSTRUCTED == 0 {
@@ -206,20 +206,20 @@ fn convert(bytes: &mut &[u8], depth: usize) -> Option<Vec<u8>> {
                 *bytes = rest;
                 break;
             }
-            _ => content.extend(convert(&mut inner, depth)?),
+            _ => content.extend(ber_to_der(&mut inner, depth)?),
         }
     }
 
     let whole = wrap(tag, &content);
     if tag == OCTETS | CONSTRUCTED {
-        Some(wrap(OCTETS, &joined(Value::parse(&whole)?)?))
+        Some(wrap(OCTETS, &string_bytes(Value::parse(&whole)?)?))
     } else {
         Some(whole)
     }
 }
 
 /// The bytes of a string with any tag, which BER may split into pieces.
-pub(crate) fn joined(value: Value<'_>) -> Option<Vec<u8>> {
+pub(crate) fn string_bytes(value: Value<'_>) -> Option<Vec<u8>> {
     match value.tag & CONSTRUCTED {
         0 => Some(value.content.to_vec()),
         _ => Some(value.each(value.tag, |piece| piece.of(OCTETS))?.concat()),

@@ -10,12 +10,12 @@ use super::error::StoreError;
 pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 
 /// The format hashes these words between the password and the content.
-const WHITENER: &[u8] = b"Mighty Aphrodite";
-const KEY_PROTECTOR: &str = "1.3.6.1.4.1.42.2.17.1.1";
+const CHECKSUM_PHRASE: &[u8] = b"Mighty Aphrodite";
+const KEY_PROTECTOR_OID: &str = "1.3.6.1.4.1.42.2.17.1.1";
 const HASH_BYTES: usize = 20;
 
-/// Reads a store. Without a password its integrity is not checked, as in Java, and its keys remain
-/// encrypted.
+/// Reads a JKS keystore or truststore. Without a password its integrity is not checked, as in Java,
+/// and its keys remain encrypted.
 pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
@@ -26,7 +26,7 @@ pub(super) fn read(
 
     let covered = &bytes[..bytes.len() - reader.0.len()];
     let checksum = reader.take(HASH_BYTES).ok_or(StoreError::Damaged)?;
-    if password.is_some_and(|password| hash(password, &[WHITENER, covered]) != checksum) {
+    if password.is_some_and(|password| hash(password, &[CHECKSUM_PHRASE, covered]) != checksum) {
         return Err(StoreError::Password);
     }
 
@@ -55,7 +55,7 @@ fn decrypt(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
     let [algorithm, bytes] = Value::parse(encrypted)?.fields(SEQUENCE)?;
     algorithm
         .algorithm()
-        .filter(|(id, _)| id == KEY_PROTECTOR)?;
+        .filter(|(id, _)| id == KEY_PROTECTOR_OID)?;
     let (salt, rest) = bytes.of(OCTETS)?.split_at_checked(HASH_BYTES)?;
     let (masked, checksum) = rest.split_last_chunk::<HASH_BYTES>()?;
 
@@ -81,17 +81,17 @@ impl<'a> Reader<'a> {
         Some(bytes.fold(0, |sum, byte| sum << 8 | usize::from(*byte)))
     }
 
-    /// Bytes that follow their length.
-    fn sized(&mut self, length_bytes: usize) -> Option<&'a [u8]> {
+    /// Reads a length of `length_bytes` bytes, and then that many bytes.
+    fn length_prefixed(&mut self, length_bytes: usize) -> Option<&'a [u8]> {
         let length = self.number(length_bytes)?;
         self.take(length)
     }
 
     fn certificate(&mut self, version: usize) -> Option<CertificateDer<'static>> {
         if version == 2 {
-            let _type = self.sized(2)?;
+            let _type = self.length_prefixed(2)?;
         }
-        Some(self.sized(4)?.to_vec().into())
+        Some(self.length_prefixed(4)?.to_vec().into())
     }
 
     /// The entries, and the encrypted bytes of each key.
@@ -103,11 +103,11 @@ impl<'a> Reader<'a> {
         let mut keys = Vec::new();
         for _ in 0..self.number(4)? {
             let kind = self.number(4)?;
-            let alias = String::from_utf8_lossy(self.sized(2)?).into_owned();
+            let alias = String::from_utf8_lossy(self.length_prefixed(2)?).into_owned();
             let _created = self.take(8)?;
             match kind {
                 1 => {
-                    keys.push(self.sized(4)?);
+                    keys.push(self.length_prefixed(4)?);
                     let chain = (0..self.number(4)?).map(|_| self.certificate(version));
                     let chain = chain.collect::<Option<_>>()?;
                     content.keys.push(KeyEntry {

@@ -15,8 +15,8 @@
 //! | `decrypt_key` | an encrypted PKCS#8 key, and its password | the plain key |
 //!
 //! The other exports are the types of these results and errors, two of Java's rules for names
-//! (`fold`, `is_host_name`), and `wrap`, which writes a DER value. A parsed certificate is not yet
-//! trusted: `net::tls` verifies signatures, paths, dates and host names.
+//! (`normalize_name`, `is_host_name`), and `wrap`, which writes a DER value. A parsed certificate
+//! is not yet trusted: `transport::tls` verifies signatures, paths, dates and host names.
 //!
 //! # What to audit
 //!
@@ -52,6 +52,6 @@ pub(crate) use error::{DecryptError, ForeignFormat, PemError, StoreError};
 pub(crate) use passwords::decrypt_key;
 pub(crate) use stores::{pem_certificates, pem_key, read_store};
 pub(crate) use x509::{
-    Algorithm, Certificate, Extensions, GeneralName, KeyType, Name, Naming, Pss, PublicKey, fold,
+    Algorithm, Certificate, Extensions, GeneralName, KeyType, Name, SubjectFormat, Pss, PublicKey, normalize_name,
     is_host_name,
 };

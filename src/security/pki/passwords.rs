@@ -22,9 +22,9 @@ const ITERATIONS_MAX: u32 = if cfg!(fuzzing) { 16 } else { 1_000_000 };
 const SCRYPT_COST_MAX: u128 = 8 * ITERATIONS_MAX.next_power_of_two() as u128;
 
 /// The ids that tell the key derivation of PKCS#12 to derive a cipher key, an IV or a MAC key.
-const KEY: u8 = 1;
-const IV: u8 = 2;
-const MAC: u8 = 3;
+const PURPOSE_KEY: u8 = 1;
+const PURPOSE_IV: u8 = 2;
+const PURPOSE_MAC: u8 = 3;
 
 /// A decryption function, which takes a key, an IV and the encrypted bytes.
 type Cipher = fn(&[u8], &[u8], &[u8]) -> Option<Vec<u8>>;
@@ -61,9 +61,9 @@ pub(super) fn decrypt(
     let salt = salt.of(OCTETS).ok_or(DecryptError::Damaged)?;
     let rounds = iterations(rounds)?;
 
-    let plain = encodings(password).find_map(|password| {
+    let plain = password_encodings(password).find_map(|password| {
         let derive = |purpose, length| derive::<Sha1>(&password, salt, rounds, purpose, length);
-        der::from_ber(&cipher(&derive(KEY, key_bytes), &derive(IV, 8), bytes)?)
+        der::from_ber(&cipher(&derive(PURPOSE_KEY, key_bytes), &derive(PURPOSE_IV, 8), bytes)?)
     });
     plain.ok_or(DecryptError::Password)
 }
@@ -129,7 +129,7 @@ pub(super) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<
     };
 
     let fits =
-        encodings(password).any(|encoded| compute(&encoded, salt, rounds, bytes) == expected);
+        password_encodings(password).any(|encoded| compute(&encoded, salt, rounds, bytes) == expected);
     fits.then_some(()).ok_or(DecryptError::Password)
 }
 
@@ -139,7 +139,7 @@ fn compute_mac<D: Digest + BlockSizeUser>(
     rounds: u32,
     bytes: &[u8],
 ) -> Vec<u8> {
-    let key = derive::<D>(password, salt, rounds, MAC, <D as Digest>::output_size());
+    let key = derive::<D>(password, salt, rounds, PURPOSE_MAC, <D as Digest>::output_size());
     let mac = SimpleHmac::<D>::new_from_slice(&key).expect("HMAC takes keys of any length");
     mac.chain_update(bytes).finalize().into_bytes().to_vec()
 }
@@ -153,7 +153,7 @@ fn iterations(value: Value<'_>) -> Result<u32, DecryptError> {
 }
 
 /// A password in UTF-16 with a zero at its end. Some tools omit the zero of an empty password.
-fn encodings(password: &str) -> impl Iterator<Item = Vec<u8>> {
+fn password_encodings(password: &str) -> impl Iterator<Item = Vec<u8>> {
     let units = password.encode_utf16().chain([0]);
     let usual = units.flat_map(u16::to_be_bytes).collect();
     [usual]

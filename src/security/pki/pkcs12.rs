@@ -8,18 +8,18 @@ use super::error::StoreError;
 use super::passwords;
 use super::x509::{Certificate, utf16};
 
-const DATA: &str = "1.2.840.113549.1.7.1";
-const ENCRYPTED_DATA: &str = "1.2.840.113549.1.7.6";
-const PLAIN_KEY: &str = "1.2.840.113549.1.12.10.1.1";
-const SHROUDED_KEY: &str = "1.2.840.113549.1.12.10.1.2";
-const CERTIFICATE: &str = "1.2.840.113549.1.12.10.1.3";
-const NAME: &str = "1.2.840.113549.1.9.20";
-const KEY_ID: &str = "1.2.840.113549.1.9.21";
-const TRUST_MARK: &str = "2.16.840.1.113894.746875.1.1";
+const DATA_OID: &str = "1.2.840.113549.1.7.1";
+const ENCRYPTED_DATA_OID: &str = "1.2.840.113549.1.7.6";
+const KEY_BAG_OID: &str = "1.2.840.113549.1.12.10.1.1";
+const SHROUDED_KEY_BAG_OID: &str = "1.2.840.113549.1.12.10.1.2";
+const CERT_BAG_OID: &str = "1.2.840.113549.1.12.10.1.3";
+const FRIENDLY_NAME_OID: &str = "1.2.840.113549.1.9.20";
+const LOCAL_KEY_ID_OID: &str = "1.2.840.113549.1.9.21";
+const TRUSTED_USAGE_OID: &str = "2.16.840.1.113894.746875.1.1";
 
 /// A key or a certificate with its attributes.
 #[derive(Default)]
-struct Bag {
+struct SafeBag {
     value: Vec<u8>,
     name: Option<String>,
     id: Option<Vec<u8>>,
@@ -28,15 +28,15 @@ struct Bag {
 }
 
 #[derive(Default)]
-struct Bags {
-    keys: Vec<Bag>,
-    certificates: Vec<Bag>,
+struct SafeBags {
+    keys: Vec<SafeBag>,
+    certificates: Vec<SafeBag>,
     /// Whether encrypted parts were skipped for lack of a password.
     is_incomplete: bool,
 }
 
-/// Reads a store. As in Java, its integrity is not checked and encrypted parts are skipped without
-/// a password. Without `key_password` its keys remain encrypted.
+/// Reads a PKCS#12 keystore or truststore. Without `password`, its integrity is not checked and
+/// encrypted parts are skipped, as in Java. Without `key_password` its keys remain encrypted.
 pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
@@ -47,8 +47,8 @@ pub(super) fn read(
         let [version, safe, mac] = Value::parse(&store)?.optional([INTEGER, SEQUENCE, SEQUENCE])?;
         // The version must be present, but any value is accepted.
         version?;
-        let (kind, safe) = typed(safe?)?;
-        if kind != DATA {
+        let (kind, safe) = split_content_info(safe?)?;
+        if kind != DATA_OID {
             return None;
         }
         Some((safe.of(OCTETS)?, mac))
@@ -59,21 +59,21 @@ pub(super) fn read(
     }
 
     let safe = der::from_ber(safe).ok_or(StoreError::Damaged)?;
-    let parts = Value::parse(&safe).and_then(|value| value.each(SEQUENCE, typed));
-    let mut bags = Bags::default();
+    let parts = Value::parse(&safe).and_then(|value| value.each(SEQUENCE, split_content_info));
+    let mut bags = SafeBags::default();
     for (kind, content) in parts.ok_or(StoreError::Damaged)? {
         match (kind.as_str(), password) {
-            (DATA, _) => {
+            (DATA_OID, _) => {
                 let part = content.of(OCTETS).and_then(der::from_ber);
                 part.and_then(|part| bags.add(&part))
                     .ok_or(StoreError::Damaged)?;
             }
-            (ENCRYPTED_DATA, Some(password)) => {
-                let (algorithm, bytes) = encrypted(content).ok_or(StoreError::Damaged)?;
+            (ENCRYPTED_DATA_OID, Some(password)) => {
+                let (algorithm, bytes) = split_encrypted_data(content).ok_or(StoreError::Damaged)?;
                 let part = passwords::decrypt(algorithm, &bytes, password)?;
                 bags.add(&part).ok_or(StoreError::Password)?;
             }
-            (ENCRYPTED_DATA, None) => bags.is_incomplete = true,
+            (ENCRYPTED_DATA_OID, None) => bags.is_incomplete = true,
             _ => return Err(StoreError::PublicKeyEncryption),
         }
     }
@@ -85,19 +85,19 @@ pub(super) fn read(
 }
 
 /// The type and the content of `SEQUENCE { type, [0] content }`.
-fn typed(value: Value<'_>) -> Option<(String, Value<'_>)> {
+fn split_content_info(value: Value<'_>) -> Option<(String, Value<'_>)> {
     let [kind, content] = value.fields(SEQUENCE)?;
     Some((kind.oid()?, Value::parse(content.of(0xa0)?)?))
 }
 
 /// The algorithm and the bytes of `SEQUENCE { version, SEQUENCE { type, algorithm, [0] bytes } }`.
-fn encrypted(value: Value<'_>) -> Option<(Value<'_>, Vec<u8>)> {
+fn split_encrypted_data(value: Value<'_>) -> Option<(Value<'_>, Vec<u8>)> {
     let [_version, content] = value.fields(SEQUENCE)?;
     let [_kind, algorithm, bytes] = content.fields(SEQUENCE)?;
-    Some((algorithm, der::joined(bytes)?))
+    Some((algorithm, der::string_bytes(bytes)?))
 }
 
-impl Bags {
+impl SafeBags {
     /// Adds the keys and certificates in an unencrypted or decrypted part of the file.
     fn add(&mut self, part: &[u8]) -> Option<()> {
         for item in Value::parse(part)?.items(SEQUENCE)? {
@@ -105,26 +105,26 @@ impl Bags {
             let kind = kind?.oid()?;
             let content = Value::parse(content?.content)?;
 
-            let mut bag = Bag::default();
+            let mut bag = SafeBag::default();
             for attribute in attributes.map_or(Some(Vec::new()), |value| value.items(SET))? {
                 let [kind, values] = attribute.fields(SEQUENCE)?;
                 let value = values.items(SET)?.first().map(|value| value.content);
                 match kind.oid()?.as_str() {
-                    NAME => bag.name = value.and_then(utf16),
-                    KEY_ID => bag.id = value.map(<[u8]>::to_vec),
-                    TRUST_MARK => bag.is_trusted = true,
+                    FRIENDLY_NAME_OID => bag.name = value.and_then(utf16),
+                    LOCAL_KEY_ID_OID => bag.id = value.map(<[u8]>::to_vec),
+                    TRUSTED_USAGE_OID => bag.is_trusted = true,
                     _ => {}
                 }
             }
 
             match kind.as_str() {
-                CERTIFICATE => {
-                    bag.value = typed(content)?.1.content.to_vec();
+                CERT_BAG_OID => {
+                    bag.value = split_content_info(content)?.1.content.to_vec();
                     self.certificates.push(bag);
                 }
-                PLAIN_KEY | SHROUDED_KEY => {
+                KEY_BAG_OID | SHROUDED_KEY_BAG_OID => {
                     bag.value = content.raw.to_vec();
-                    bag.is_encrypted = kind == SHROUDED_KEY;
+                    bag.is_encrypted = kind == SHROUDED_KEY_BAG_OID;
                     self.keys.push(bag);
                 }
                 _ => {}
@@ -134,7 +134,7 @@ impl Bags {
     }
 
     fn content(self, key_password: Option<&str>) -> Result<StoreContent, StoreError> {
-        let alias = |bag: &Bag, at: usize| bag.name.clone().unwrap_or_else(|| (at + 1).to_string());
+        let alias = |bag: &SafeBag, at: usize| bag.name.clone().unwrap_or_else(|| (at + 1).to_string());
         let mut content = StoreContent::default();
         let readable = self.certificates.iter();
         let readable =
@@ -165,9 +165,9 @@ impl Bags {
 
     /// The certificate with the key's id or name, then its issuers, as in Java. If the store's only
     /// key has no id, the first certificate belongs to it.
-    fn chain(&self, key: &Bag, all: &[Certificate<'_>]) -> Vec<CertificateDer<'static>> {
+    fn chain(&self, key: &SafeBag, all: &[Certificate<'_>]) -> Vec<CertificateDer<'static>> {
         let bags = || self.certificates.iter();
-        let name = |bag: &Bag| bag.name.as_deref().map(str::to_lowercase);
+        let name = |bag: &SafeBag| bag.name.as_deref().map(str::to_lowercase);
         let by_id = bags().find(|bag| key.id.is_some() && bag.id == key.id);
         let by_name = || bags().find(|bag| key.name.is_some() && name(bag) == name(key));
         let mut key_bag = by_id.or_else(by_name);
@@ -175,7 +175,8 @@ impl Bags {
             key_bag = bags().next();
         }
 
-        // The own certificate is in the chain even if it is malformed, so that a finding says why.
+        // The key's certificate is in the chain even if it is malformed, so that a later check can
+        // report what is wrong with it.
         let mut chain = Vec::from_iter(key_bag.map(|bag| CertificateDer::from(bag.value.clone())));
         let mut next =
             key_bag.and_then(|key_bag| all.iter().find(|candidate| candidate.raw == key_bag.value));

@@ -14,13 +14,13 @@ use tokio::task::{JoinError, JoinSet};
 
 /// A handle for the runtime to which one kind of work is moved. It is set only on the threads that
 /// serve the quorum.
-type Target = RefCell<Option<Handle>>;
+type RuntimeSlot = RefCell<Option<Handle>>;
 
 thread_local! {
-    static ASIDE: Target = const { RefCell::new(None) };
+    static ASIDE: RuntimeSlot = const { RefCell::new(None) };
     /// Large requests and responses have threads of their own, so that they do not delay the
     /// handshake of a voter either.
-    static BULK: Target = const { RefCell::new(None) };
+    static BULK: RuntimeSlot = const { RefCell::new(None) };
 }
 
 /// The network threads of a node.
@@ -69,7 +69,7 @@ pub async fn run_bulk<T: Send + 'static>(work: impl Future<Output = T> + Send + 
 }
 
 async fn run_on<T: Send + 'static>(
-    target: &'static LocalKey<Target>,
+    target: &'static LocalKey<RuntimeSlot>,
     work: impl Future<Output = T> + Send + 'static,
 ) -> T {
     let Some(aside) = target.with_borrow(Clone::clone) else {

@@ -12,7 +12,7 @@ use kraftd_config::jvm::{IpVersions, PREFER_IPV4_STACK};
 /// Linux lists the IPv6 addresses of the network namespace here, each as 32 hexadecimal digits.
 const IPV6_ADDRESSES_FILE: &str = "/proc/net/if_inet6";
 
-/// Whose rules choose the address of a listener.
+/// Whether a listener's host is interpreted as a JVM would, or literally.
 #[derive(Clone, Copy, Debug)]
 pub enum Binding {
     /// The listener replaces one of a JVM, for which `0.0.0.0` is each address of both IP versions.

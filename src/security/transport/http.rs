@@ -30,7 +30,7 @@ const REDIRECTS_MAX: usize = 20;
 /// The most headers in a response. Java has no limit, and gateways in front of providers add many
 /// cookies.
 const HEADERS_MAX: usize = 1000;
-const AGENT: &str = concat!("kraftd/", env!("CARGO_PKG_VERSION"));
+const USER_AGENT_VALUE: &str = concat!("kraftd/", env!("CARGO_PKG_VERSION"));
 
 /// TLS and timeouts of requests.
 pub struct Client {
@@ -131,7 +131,7 @@ impl Client {
                 cause,
             })?;
             let next = if call.follows_redirects {
-                redirect(&url, &response)
+                redirect_target(&url, &response)
             } else {
                 None
             };
@@ -169,7 +169,7 @@ impl Client {
         let stream = timeout(self.connect_timeout, self.connect(url, proxy)).await;
         let stream = stream.map_err(|_| TransportError::ConnectTimeout(self.connect_timeout))??;
 
-        let request = request(url, proxy.is_some() && !url.is_tls, call)?;
+        let request = build_request(url, proxy.is_some() && !url.is_tls, call)?;
         let response = timeout(self.read_timeout, exchange(stream, request, call.bytes_max)).await;
         response.map_err(|_| TransportError::ResponseTimeout(self.read_timeout))?
     }
@@ -207,7 +207,7 @@ async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), Transport
     }
     let request = Request::connect(target)
         .header(header::HOST, url.authority())
-        .header(header::USER_AGENT, AGENT)
+        .header(header::USER_AGENT, USER_AGENT_VALUE)
         .body(Full::default())
         .map_err(TransportError::InvalidRequest)?;
 
@@ -217,7 +217,7 @@ async fn open_tunnel(tcp: &mut TcpStream, url: &HttpUrl) -> Result<(), Transport
     }
 }
 
-fn request(
+fn build_request(
     url: &HttpUrl,
     is_for_proxy: bool,
     call: &Call,
@@ -231,7 +231,7 @@ fn request(
     let mut request = Request::builder()
         .uri(target)
         .header(header::HOST, url.authority())
-        .header(header::USER_AGENT, AGENT)
+        .header(header::USER_AGENT, USER_AGENT_VALUE)
         .header(header::CACHE_CONTROL, "no-cache");
     if let Some(authorization) = &call.authorization {
         request = request.header(header::AUTHORIZATION, authorization);
@@ -303,7 +303,7 @@ fn is_end_of_stream(error: &hyper::Error) -> bool {
 }
 
 /// The redirect that Java follows: one to a URL with the same scheme.
-fn redirect(url: &HttpUrl, response: &Response<Bytes>) -> Option<HttpUrl> {
+fn redirect_target(url: &HttpUrl, response: &Response<Bytes>) -> Option<HttpUrl> {
     if !matches!(response.status().as_u16(), 300..=303 | 307) {
         return None;
     }

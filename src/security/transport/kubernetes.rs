@@ -19,11 +19,11 @@ use kraftd_config::providers::kubernetes::{Data, Kind, Object, is_name};
 use kraftd_config::{Scope, read_text};
 
 /// Where Kubernetes mounts the files of the service account.
-const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-const HOST: &str = "KUBERNETES_SERVICE_HOST";
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const HOST_VARIABLE: &str = "KUBERNETES_SERVICE_HOST";
 /// The largest accepted response. An object has at most 1 MiB of values, in base64, and may repeat
 /// them in an annotation.
-const BYTES_MAX: usize = 3 << 20;
+const RESPONSE_BYTES_MAX: usize = 3 << 20;
 /// The time limit for connecting, and again for the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -47,10 +47,10 @@ enum ApiError {
 /// # Errors
 /// An error without secrets. It names the object only if the object is the cause.
 pub fn get(object: &Object) -> anyhow::Result<Data> {
-    let server = server()?;
+    let server = api_server_url()?;
     let namespace = match &object.namespace {
         Some(namespace) => namespace.clone(),
-        None => own_namespace()?,
+        None => pod_namespace()?,
     };
 
     let Object { kind, name, .. } = object;
@@ -75,19 +75,22 @@ pub fn get(object: &Object) -> anyhow::Result<Data> {
 
 /// Whether this process runs under Kubernetes, which sets the variable in every container.
 pub fn is_pod() -> bool {
-    variable(HOST).is_some()
+    env_variable(HOST_VARIABLE).is_some()
 }
 
-fn variable(name: &str) -> Option<String> {
+fn env_variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// The URL of the API server. There is no default, because the token must reach no other server.
-fn server() -> anyhow::Result<String> {
-    let host = variable(HOST).with_context(|| {
-        format!("{HOST} is not set, so this is not a pod and the Kubernetes API server is unknown")
+fn api_server_url() -> anyhow::Result<String> {
+    let host = env_variable(HOST_VARIABLE).with_context(|| {
+        format!(
+            "{HOST_VARIABLE} is not set, so this is not a pod and the Kubernetes API server is \
+             unknown"
+        )
     })?;
-    let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
+    let port = env_variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
 
     let host = quote(&Host::new(&host).to_string());
     let port = quote(&port);
@@ -96,8 +99,8 @@ fn server() -> anyhow::Result<String> {
 
 /// Reads a file of the service account, or the file that the variable `other` names.
 fn account_file(name: &str, other: Option<&str>) -> anyhow::Result<String> {
-    let default = format!("{ACCOUNT}/{name}");
-    let (path, shown) = match other.zip(other.and_then(variable)) {
+    let default = format!("{SERVICE_ACCOUNT_DIR}/{name}");
+    let (path, shown) = match other.zip(other.and_then(env_variable)) {
         // The variable may hold the token itself by mistake.
         Some((other, path)) => (path, format!("the file in {other}")),
         None => (default.clone(), default),
@@ -108,8 +111,8 @@ fn account_file(name: &str, other: Option<&str>) -> anyhow::Result<String> {
     Ok(text.trim().to_owned())
 }
 
-fn own_namespace() -> anyhow::Result<String> {
-    let name = variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
+fn pod_namespace() -> anyhow::Result<String> {
+    let name = env_variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
     let name = name.map_err(|error| anyhow!("the variable has no namespace, and {error:#}"))?;
     let shown = quote(&name);
     ensure!(is_name(&name), "the pod's namespace \"{shown}\" is invalid");
@@ -127,7 +130,7 @@ fn send(url: &str) -> anyhow::Result<Answer> {
     bearer.set_sensitive(true);
     let call = Call {
         authorization: Some(bearer),
-        bytes_max: BYTES_MAX,
+        bytes_max: RESPONSE_BYTES_MAX,
         ..Call::default()
     };
 

@@ -18,17 +18,17 @@ pub(super) fn resolve(base: &HttpUrl, location: &str) -> String {
 
     if let Some(rest) = rest.strip_prefix("//") {
         let (authority, path) = split_before(rest, '/');
-        return format!("{scheme}://{authority}{}{query}", without_dots(path));
+        return format!("{scheme}://{authority}{}{query}", remove_dot_segments(path));
     }
 
     let target = if rest.is_empty() {
         let query = if query.is_empty() { base_query } else { query };
         format!("{base_path}{query}")
     } else if rest.starts_with('/') {
-        without_dots(rest) + query
+        remove_dot_segments(rest) + query
     } else {
         let (folder, _) = base_path.rsplit_once('/').unwrap_or_default();
-        without_dots(&format!("{folder}/{rest}")) + query
+        remove_dot_segments(&format!("{folder}/{rest}")) + query
     };
     format!("{scheme}://{}{target}", base.authority())
 }
@@ -39,7 +39,7 @@ fn split_before(text: &str, delimiter: char) -> (&str, &str) {
 }
 
 /// Applies the segments `.` and `..` of an absolute path.
-fn without_dots(path: &str) -> String {
+fn remove_dot_segments(path: &str) -> String {
     let mut kept = Vec::new();
     for segment in path.split('/').skip(1) {
         match segment {
@@ -49,7 +49,7 @@ fn without_dots(path: &str) -> String {
         }
     }
 
-    // A path that ends with one of them names a folder.
+    // A path that ends with `.` or `..` names a folder, so the result ends with a slash.
     if path.ends_with("/.") || path.ends_with("/..") {
         kept.push("");
     }

@@ -8,13 +8,13 @@ use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_HOSTBASED_SERVICE};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::error::GssapiError;
-use super::{Identity, NO_LAYER, acquire};
+use super::{KerberosIdentity, NO_SECURITY_LAYER, acquire_credentials};
 use crate::auth::jaas::Entry;
 use crate::auth::{ClientExchange, SaslClientError};
 use kraftd_config::{Finding, Scope};
 
 /// The client side of GSSAPI with its principal and service name.
-pub(in crate::auth) struct Initiator(Identity);
+pub(in crate::auth) struct Initiator(KerberosIdentity);
 
 impl Initiator {
     /// Reads the configs; `scope` is that of the mechanism GSSAPI.
@@ -22,7 +22,7 @@ impl Initiator {
     /// # Errors
     /// All findings.
     pub(in crate::auth) fn new(scope: &Scope, entry: &Entry) -> Result<Self, Vec<Finding>> {
-        Identity::new(scope, entry).map(Self)
+        KerberosIdentity::new(scope, entry).map(Self)
     }
 
     /// Starts a SASL exchange with the server at `host`.
@@ -58,16 +58,16 @@ impl Exchange {
     fn advance(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, GssapiError> {
         match std::mem::replace(self, Self::Over) {
             Self::Start { principal, service } => {
-                let context = wait_for(|| connect(&principal, &service))?;
-                self.proceed(context, None)
+                let context = run_blocking(|| new_client_context(&principal, &service))?;
+                self.step_context(context, None)
             }
-            Self::Tickets(context) => self.proceed(context, Some(challenge)),
+            Self::Tickets(context) => self.step_context(context, Some(challenge)),
             Self::Offer(mut context) => {
                 let offer = context.unwrap(challenge)?;
-                if offer.len() != 4 || offer[0] & NO_LAYER == 0 {
+                if offer.len() != 4 || offer[0] & NO_SECURITY_LAYER == 0 {
                     return Err(GssapiError::ServerRequiresLayer);
                 }
-                let choice = context.wrap(false, &[NO_LAYER, 0, 0, 0])?;
+                let choice = context.wrap(false, &[NO_SECURITY_LAYER, 0, 0, 0])?;
                 *self = Self::Last;
                 Ok(Some(choice.to_vec()))
             }
@@ -77,12 +77,12 @@ impl Exchange {
         }
     }
 
-    fn proceed(
+    fn step_context(
         &mut self,
         mut context: ClientCtx,
         challenge: Option<&[u8]>,
     ) -> Result<Option<Vec<u8>>, GssapiError> {
-        let token = wait_for(|| context.step(challenge, None))?;
+        let token = run_blocking(|| context.step(challenge, None))?;
         *self = if context.is_complete() {
             Self::Offer(context)
         } else {
@@ -92,8 +92,8 @@ impl Exchange {
     }
 }
 
-fn connect(principal: &str, service: &str) -> Result<ClientCtx, GssapiError> {
-    let tickets = acquire(principal, CredUsage::Initiate)?;
+fn new_client_context(principal: &str, service: &str) -> Result<ClientCtx, GssapiError> {
+    let tickets = acquire_credentials(principal, CredUsage::Initiate)?;
     let target = Name::new(service.as_bytes(), Some(GSS_NT_HOSTBASED_SERVICE))?;
     // As in Java: the server signs its offer of layers, which authenticates it.
     let flags = CtxFlags::GSS_C_INTEG_FLAG;
@@ -110,7 +110,7 @@ fn connect(principal: &str, service: &str) -> Result<ClientCtx, GssapiError> {
     clippy::disallowed_methods,
     reason = "the context of a login belongs to its task, and logins are rare"
 )]
-pub(super) fn wait_for<T>(work: impl FnOnce() -> T) -> T {
+pub(super) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),

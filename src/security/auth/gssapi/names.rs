@@ -16,14 +16,14 @@ pub(super) struct Rules {
 enum Rule {
     /// The rule DEFAULT, which removes the host and the node's own realm.
     Default,
-    Format(Format),
+    Format(FormatRule),
 }
 
 /// `[components:format](condition)s/from/to/g` with `L` or `U` at the end.
 #[derive(Debug)]
-struct Format {
+struct FormatRule {
     components: usize,
-    format: Vec<Part>,
+    format: Vec<FormatPart>,
     /// The pattern that the whole result of the format must match.
     condition: Option<Pattern>,
     substitution: Option<Substitution>,
@@ -40,7 +40,7 @@ struct Substitution {
 
 /// A piece of a format.
 #[derive(Debug)]
-enum Part {
+enum FormatPart {
     Text(String),
     Component(usize),
 }
@@ -66,7 +66,7 @@ enum RuleProblem {
     InvalidReference,
 }
 
-const RULE: &str = r"(?x)^(?: DEFAULT | RULE:\[(\d+):([^\]]*)\] (?:\(([^)]*)\))?
+const RULE_PATTERN: &str = r"(?x)^(?: DEFAULT | RULE:\[(\d+):([^\]]*)\] (?:\(([^)]*)\))?
     (?:s/([^/]*)/([^/]*)/(g)?)? /? ([LU])? )$";
 
 impl Rules {
@@ -75,7 +75,7 @@ impl Rules {
     /// # Errors
     /// The invalid rule and the reason.
     pub(super) fn parse(texts: &[String], realm: &str) -> Result<Self, InvalidRule> {
-        let syntax = Regex::new(RULE).expect("RULE is a constant, valid regular expression");
+        let syntax = Regex::new(RULE_PATTERN).expect("RULE is a constant, valid regular expression");
 
         let mut rules = Vec::new();
         for text in texts {
@@ -131,7 +131,7 @@ impl Rule {
             _ => None,
         };
 
-        Ok(Self::Format(Format {
+        Ok(Self::Format(FormatRule {
             components,
             format: parse_format(format, components)?,
             condition,
@@ -145,7 +145,7 @@ impl Rule {
     }
 }
 
-impl Format {
+impl FormatRule {
     /// The short name, if this rule applies. `parts` has the realm, then the components of the
     /// principal.
     fn apply(&self, parts: &[&str]) -> Option<String> {
@@ -154,8 +154,8 @@ impl Format {
         }
 
         let texts = self.format.iter().map(|part| match part {
-            Part::Text(text) => text.as_str(),
-            Part::Component(number) => parts[*number],
+            FormatPart::Text(text) => text.as_str(),
+            FormatPart::Component(number) => parts[*number],
         });
         let mut name = String::from_iter(texts);
         if let Some(condition) = &self.condition
@@ -172,18 +172,18 @@ impl Format {
 }
 
 /// Splits each `$1` from the text around it. `$0` is the realm.
-fn parse_format(format: &str, components: usize) -> Result<Vec<Part>, RuleProblem> {
+fn parse_format(format: &str, components: usize) -> Result<Vec<FormatPart>, RuleProblem> {
     let mut pieces = format.split('$');
-    let mut parts = Vec::from_iter(pieces.next().map(|text| Part::Text(text.to_owned())));
+    let mut parts = Vec::from_iter(pieces.next().map(|text| FormatPart::Text(text.to_owned())));
 
     for piece in pieces {
         let text = piece.trim_start_matches(|letter: char| letter.is_ascii_digit());
         let digits = &piece[..piece.len() - text.len()];
         let number = digits.parse().ok().filter(|number| *number <= components);
-        parts.push(Part::Component(
+        parts.push(FormatPart::Component(
             number.ok_or(RuleProblem::InvalidReference)?,
         ));
-        parts.push(Part::Text(text.to_owned()));
+        parts.push(FormatPart::Text(text.to_owned()));
     }
     Ok(parts)
 }

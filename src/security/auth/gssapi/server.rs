@@ -6,15 +6,15 @@ use kraftd_core::types::{Timestamp, quote};
 use libgssapi::context::{SecurityContext as _, ServerCtx};
 use libgssapi::credential::CredUsage;
 
-use super::client::wait_for;
+use super::client::run_blocking;
 use super::error::GssapiError;
 use super::names::Rules;
-use super::{Identity, NO_LAYER, acquire, default_realm, text};
-use crate::auth::jaas::{Entry, hidden};
+use super::{KerberosIdentity, NO_SECURITY_LAYER, acquire_credentials, default_realm, display_name};
+use crate::auth::jaas::{Entry, jaas_finding};
 use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep, finding};
 use kraftd_config::{Finding, Scope, Severity};
 
-const RULES: &str = "sasl.kerberos.principal.to.local.rules";
+const RULES_CONFIG: &str = "sasl.kerberos.principal.to.local.rules";
 
 /// The server side of GSSAPI on one listener.
 #[derive(Debug)]
@@ -29,23 +29,23 @@ impl Acceptor {
     /// # Errors
     /// All findings.
     pub(in crate::auth) fn new(scope: &Scope, entry: &Entry) -> Result<Arc<Self>, Vec<Finding>> {
-        let principal = Identity::new(scope, entry)?.principal;
-        if let Err(error) = acquire(&principal, CredUsage::Accept) {
+        let principal = KerberosIdentity::new(scope, entry)?.principal;
+        if let Err(error) = acquire_credentials(&principal, CredUsage::Accept) {
             let name = quote(&principal);
             let rule = format!("names a keytab without a key for its principal '{name}': {error}");
             let fix = "add the key to the keytab, or correct the option principal";
-            return Err(vec![hidden(scope, Severity::Error, &rule, fix)]);
+            return Err(vec![jaas_finding(scope, Severity::Error, &rule, fix)]);
         }
 
         let refuse = |rule: String, fix: &str| {
-            let key = scope.name_of(RULES);
-            let value = scope.set(RULES).map(|text| quote(&text.0));
+            let key = scope.name_of(RULES_CONFIG);
+            let value = scope.set(RULES_CONFIG).map(|text| quote(&text.0));
             vec![finding(Severity::Error, key, value, &rule, fix)]
         };
         let realm = default_realm()
             .map_err(|error| refuse(error.to_string(), "set default_realm in krb5.conf"))?;
         let fix = "write DEFAULT or RULE:[n:format](regex)s/a/b/";
-        let rules = Rules::parse(&scope.list(RULES), &realm);
+        let rules = Rules::parse(&scope.list(RULES_CONFIG), &realm);
         let rules = rules.map_err(|error| refuse(error.to_string(), fix))?;
         Ok(Arc::new(Self { principal, rules }))
     }
@@ -78,10 +78,10 @@ enum State {
 impl ServerExchange for Exchange {
     fn step(&mut self, token: &[u8], _: Timestamp) -> Result<ServerStep, LoginError> {
         let result = match std::mem::replace(&mut self.state, State::Over) {
-            State::Start => wait_for(|| acquire(&self.acceptor.principal, CredUsage::Accept))
+            State::Start => run_blocking(|| acquire_credentials(&self.acceptor.principal, CredUsage::Accept))
                 .and_then(|keys| self.accept(ServerCtx::new(Some(keys)), token)),
             State::Tickets(context) => self.accept(context, token),
-            State::Established(context) if token.is_empty() => self.offer(context),
+            State::Established(context) if token.is_empty() => self.offer_security_layers(context),
             State::Established(_) => Err(GssapiError::ExpectedEmptyToken),
             State::Choice(context) => self.finish(context, token),
             State::Over => Err(GssapiError::ExchangeOver),
@@ -93,9 +93,9 @@ impl ServerExchange for Exchange {
 
 impl Exchange {
     fn accept(&mut self, mut context: ServerCtx, token: &[u8]) -> Result<ServerStep, GssapiError> {
-        let answer = wait_for(|| context.step(token, None))?;
+        let answer = run_blocking(|| context.step(token, None))?;
         match answer {
-            None => self.offer(context),
+            None => self.offer_security_layers(context),
             Some(answer) => {
                 self.state = if context.is_complete() {
                     State::Established(context)
@@ -107,9 +107,9 @@ impl Exchange {
         }
     }
 
-    fn offer(&mut self, mut context: ServerCtx) -> Result<ServerStep, GssapiError> {
+    fn offer_security_layers(&mut self, mut context: ServerCtx) -> Result<ServerStep, GssapiError> {
         // Java also offers messages of 64 KiB, which is irrelevant without a layer.
-        let offer = context.wrap(false, &[NO_LAYER, 1, 0, 0])?;
+        let offer = context.wrap(false, &[NO_SECURITY_LAYER, 1, 0, 0])?;
         self.state = State::Choice(context);
         Ok(ServerStep::Challenge(offer.to_vec()))
     }
@@ -120,12 +120,12 @@ impl Exchange {
         let Some(([layers, ..], _)) = choice.split_first_chunk::<4>() else {
             return Err(GssapiError::LayerChoiceTooShort);
         };
-        if layers & NO_LAYER == 0 {
+        if layers & NO_SECURITY_LAYER == 0 {
             return Err(GssapiError::ClientRequiresLayer);
         }
 
         let name = context.source_name()?;
-        let name = text(&name)?;
+        let name = display_name(&name)?;
         let short = self.acceptor.rules.apply(&name);
         let short = short.ok_or(GssapiError::NoMappingRule { principal: name })?;
         Ok(ServerStep::Done(Vec::new(), Login::of_user(short, None)))

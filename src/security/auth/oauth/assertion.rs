@@ -10,7 +10,7 @@ use pkcs8::PrivateKeyInfoRef;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::claims::{Claims, Jwt, decode};
+use super::claims::{Claims, Jwt, decode_base64};
 use super::endpoint::check_allowed;
 use super::error::TokenError;
 use crate::pki::{self, DecryptError};
@@ -18,18 +18,18 @@ use kraftd_config::jvm::Options;
 use kraftd_config::report::Report;
 use kraftd_config::{Scope, Secret, Severity};
 
-const PREFIX: &str = "sasl.oauthbearer.assertion.";
-const ALLOWED_FILES: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";
+const CONFIG_PREFIX: &str = "sasl.oauthbearer.assertion.";
+const ALLOWED_FILES_PROPERTY: &str = "org.apache.kafka.sasl.oauthbearer.allowed.files";
 
 /// Reads a file. The message of an error follows the file's name, as in "cannot be read".
 pub(super) type ReadFile = fn(&Path) -> anyhow::Result<Vec<u8>>;
 
 /// A file for an assertion is unusable. The error holds no part of its content.
 #[derive(Debug, thiserror::Error)]
-#[error("the file {} of {PREFIX}{config} {problem}", .path.display())]
+#[error("the file {} of {CONFIG_PREFIX}{config} {problem}", .path.display())]
 pub struct AssertionError {
     path: PathBuf,
-    /// The config that names the file, without [`PREFIX`].
+    /// The config that names the file, without [`CONFIG_PREFIX`].
     config: &'static str,
     problem: FileProblem,
 }
@@ -76,56 +76,56 @@ pub(super) struct Signer {
     has_id: bool,
 }
 
-fn text(scope: &Scope, name: &str) -> Option<String> {
-    let text = scope.text(&format!("{PREFIX}{name}"));
+fn config_text(scope: &Scope, name: &str) -> Option<String> {
+    let text = scope.text(&format!("{CONFIG_PREFIX}{name}"));
     text.filter(|text| !text.is_empty())
 }
 
 /// The absolute path in the config `name`. Adds a finding if the JVM options do not allow the file.
-fn path(report: &mut Report<'_>, name: &str, jvm: &Options) -> Option<PathBuf> {
-    let path = text(report.scope, name)?;
+fn config_path(report: &mut Report<'_>, name: &str, jvm: &Options) -> Option<PathBuf> {
+    let path = config_text(report.scope, name)?;
     let path = std::path::absolute(&path).unwrap_or_else(|_| path.into());
-    let key = format!("{PREFIX}{name}");
-    check_allowed(report, &key, &path.to_string_lossy(), jvm, ALLOWED_FILES);
+    let key = format!("{CONFIG_PREFIX}{name}");
+    check_allowed(report, &key, &path.to_string_lossy(), jvm, ALLOWED_FILES_PROPERTY);
     Some(path)
 }
 
 impl Assertion {
     /// Whether an assertion replaces the client secret.
     pub(super) fn is_configured(scope: &Scope) -> bool {
-        text(scope, "file").is_some() || text(scope, "claim.iss").is_some()
+        config_text(scope, "file").is_some() || config_text(scope, "claim.iss").is_some()
     }
 
     /// Reads the configs. If they are invalid, adds a finding and returns `None`.
     pub(super) fn read(report: &mut Report<'_>, jvm: &Options) -> Option<Self> {
         let scope = report.scope;
-        if let Some(file) = path(report, "file", jvm) {
+        if let Some(file) = config_path(report, "file", jvm) {
             return Some(Self::File(file));
         }
-        let Some(key) = path(report, "private.key.file", jvm) else {
-            let key = format!("{PREFIX}private.key.file");
-            let fix = format!("set either this config or {PREFIX}file");
+        let Some(key) = config_path(report, "private.key.file", jvm) else {
+            let key = format!("{CONFIG_PREFIX}private.key.file");
+            let fix = format!("set either this config or {CONFIG_PREFIX}file");
             let rule = "is required to sign the assertion (JWT) for the identity provider";
             report.add_shown(Severity::Error, &key, rule, &fix);
             return None;
         };
 
-        let claim = |name: &str| Some((name.into(), text(scope, &format!("claim.{name}"))?.into()));
-        let seconds = |name: &str| scope.number(&format!("{PREFIX}claim.{name}.seconds"));
-        let algorithm = match text(scope, "algorithm") {
+        let claim = |name: &str| Some((name.into(), config_text(scope, &format!("claim.{name}"))?.into()));
+        let seconds = |name: &str| scope.number(&format!("{CONFIG_PREFIX}claim.{name}.seconds"));
+        let algorithm = match config_text(scope, "algorithm") {
             Some(name) if name.eq_ignore_ascii_case("ES256") => Algorithm::ES256,
             _ => Algorithm::RS256,
         };
         let claims = ["aud", "iss", "sub"].into_iter().filter_map(claim);
         Some(Self::Signed(Box::new(Signer {
             key,
-            passphrase: text(scope, "private.key.passphrase").map(Secret),
+            passphrase: config_text(scope, "private.key.passphrase").map(Secret),
             algorithm,
             claims: claims.collect(),
-            template: path(report, "template.file", jvm),
+            template: config_path(report, "template.file", jvm),
             seconds_before: seconds("nbf").unwrap_or_default(),
             seconds_after: seconds("exp").unwrap_or_default(),
-            has_id: scope.boolean(&format!("{PREFIX}claim.jti.include")),
+            has_id: scope.boolean(&format!("{CONFIG_PREFIX}claim.jti.include")),
         })))
     }
 
@@ -136,7 +136,7 @@ impl Assertion {
     pub(super) fn create(&self, now: Timestamp, read: ReadFile) -> Result<String, AssertionError> {
         match self {
             Self::Signed(signer) => signer.create(now, read),
-            Self::File(path) => load("file", path, read, |text| {
+            Self::File(path) => load_file("file", path, read, |text| {
                 Jwt::parse(text.trim()).map_err(FileProblem::NotJwt)?;
                 Ok(text.trim().to_owned())
             }),
@@ -145,7 +145,7 @@ impl Assertion {
 }
 
 /// Reads and parses the file of `config`. An error names both.
-fn load<T>(
+fn load_file<T>(
     config: &'static str,
     path: &Path,
     read: ReadFile,
@@ -167,7 +167,7 @@ impl Signer {
         let mut header = Claims::new();
         let mut claims = self.claims.clone();
         if let Some(path) = &self.template {
-            let [more_header, more_claims] = load("template.file", path, read, template)?;
+            let [more_header, more_claims] = load_file("template.file", path, read, parse_template)?;
             header.extend(more_header);
             claims.extend(more_claims);
         }
@@ -186,7 +186,7 @@ impl Signer {
             [header, claims].map(|part| URL_SAFE_NO_PAD.encode(Value::from(part).to_string()));
         let signed = parts.join(".");
         let sign = |pem: &str| self.sign(&signed, pem);
-        let signature = load("private.key.file", &self.key, read, sign)?;
+        let signature = load_file("private.key.file", &self.key, read, sign)?;
         Ok(format!("{signed}.{signature}"))
     }
 
@@ -196,7 +196,7 @@ impl Signer {
         let body = section
             .split_once("-----")
             .map_or(section, |(body, _)| body);
-        let der = decode(body).ok_or(FileProblem::NoKey)?;
+        let der = decode_base64(body).ok_or(FileProblem::NoKey)?;
 
         let der = match &self.passphrase {
             None if pem.contains("BEGIN ENCRYPTED") => return Err(FileProblem::NoPassphrase),
@@ -221,7 +221,7 @@ impl Signer {
 }
 
 /// The header and the claims in a template.
-fn template(text: &str) -> Result<[Claims; 2], FileProblem> {
+fn parse_template(text: &str) -> Result<[Claims; 2], FileProblem> {
     let whole: Claims = serde_json::from_str(text).map_err(|_| FileProblem::TemplateNotObject)?;
     let part = |name: &'static str| match whole.get(name) {
         None | Some(Value::Null) => Ok(Claims::new()),

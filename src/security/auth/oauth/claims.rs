@@ -30,8 +30,8 @@ impl<'a> Jwt<'a> {
             return Err(TokenError::NotThreeParts);
         };
         Ok(Self {
-            header: object(header).ok_or(TokenError::MalformedHeader)?,
-            claims: object(claims).ok_or(TokenError::MalformedClaims)?,
+            header: decode_object(header).ok_or(TokenError::MalformedHeader)?,
+            claims: decode_object(claims).ok_or(TokenError::MalformedClaims)?,
             signed: &token[..header.len() + 1 + claims.len()],
             signature,
         })
@@ -39,7 +39,7 @@ impl<'a> Jwt<'a> {
 }
 
 /// Base64 as Java's jose4j reads it: both alphabets, with or without padding and line ends.
-pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
+pub(super) fn decode_base64(text: &str) -> Option<Vec<u8>> {
     const ENGINE: GeneralPurpose =
         GeneralPurpose::new(&URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
     let text: String = text.split_whitespace().collect();
@@ -48,8 +48,8 @@ pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
 }
 
 /// Decodes the header or the claims of a token.
-fn object(part: &str) -> Option<Claims> {
-    let bytes = decode(part)?;
+fn decode_object(part: &str) -> Option<Claims> {
+    let bytes = decode_base64(part)?;
     let value = serde_json::from_slice(&bytes).ok()?;
     // A name that occurs twice is ambiguous: another validator may have used the first value.
     if count_names(&bytes) != count_members(&value) {

@@ -13,24 +13,24 @@ use super::endpoint::Endpoint;
 use super::error::TokenError;
 use super::login::{self, UnsecuredIssuer};
 use super::message;
-use super::refresh::Refresh;
+use super::refresh::RefreshPolicy;
 use super::request::{Grant, Request};
 use super::signed::claim_name;
 use crate::auth::jaas::Entry;
-use crate::auth::{ClientExchange, JAVA_PLUGIN, SaslClientError};
+use crate::auth::{ClientExchange, JAVA_PLUGIN_RULE, SaslClientError};
 use kraftd_config::jvm::{self, Options};
 use kraftd_config::report::Report;
 use kraftd_config::{Finding, Scope, Severity};
 
-const JAAS: &str = "sasl.jaas.config";
-const HANDLER: &str = "sasl.login.callback.handler.class";
+const JAAS_CONFIG: &str = "sasl.jaas.config";
+const HANDLER_CONFIG: &str = "sasl.login.callback.handler.class";
 const HANDLER_ENDPOINT: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
 const HANDLER_UNSECURED: &str = "org.apache.kafka.common.security.oauthbearer.internals.unsecured\
                                  .OAuthBearerUnsecuredLoginCallbackHandler";
-const RETRIEVER: &str = "sasl.oauthbearer.jwt.retriever.class";
-const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
-const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
+const RETRIEVER_CONFIG: &str = "sasl.oauthbearer.jwt.retriever.class";
+const JAVA_PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
+const VALIDATOR_CONFIG: &str = "sasl.oauthbearer.jwt.validator.class";
 /// The largest token of this node. It is sent in one frame, and servers accept 524288 bytes by
 /// default.
 const TOKEN_BYTES_MAX: usize = 256 * 1024;
@@ -42,7 +42,7 @@ pub struct TokenSource {
     pub origin: Origin,
     principal_claim: String,
     extensions: BTreeMap<String, String>,
-    refresh: Refresh,
+    refresh: RefreshPolicy,
     current: ArcSwapOption<Token>,
 }
 
@@ -90,7 +90,7 @@ impl TokenSource {
         let mut report = Report::new(scope);
         let options = &jaas.options;
 
-        let handler = scope.own(HANDLER).map(|class| class.0.trim());
+        let handler = scope.own(HANDLER_CONFIG).map(|class| class.0.trim());
         let (origin, prefix) = match handler {
             None | Some(HANDLER_UNSECURED) => (
                 read_unsecured(&mut report, options),
@@ -99,14 +99,14 @@ impl TokenSource {
             Some(HANDLER_ENDPOINT) => (read_endpoint(&mut report, options, jvm), "extension_"),
             Some(_) => {
                 let fix = format!("set it to {HANDLER_ENDPOINT}");
-                report.add_shown(Severity::Unsupported, HANDLER, JAVA_PLUGIN, &fix);
+                report.add_shown(Severity::Unsupported, HANDLER_CONFIG, JAVA_PLUGIN_RULE, &fix);
                 (None, "extension_")
             }
         };
 
         let extensions = login::extensions(options, prefix).unwrap_or_else(|error| {
             let fix = "correct the option";
-            report.add_hidden(Severity::Error, JAAS, &error.to_string(), fix);
+            report.add_hidden(Severity::Error, JAAS_CONFIG, &error.to_string(), fix);
             BTreeMap::new()
         });
         let principal_claim = match &origin {
@@ -114,7 +114,7 @@ impl TokenSource {
             _ => claim_name(&mut report, "sasl.oauthbearer.sub.claim.name"),
         };
 
-        let refresh = Refresh::new(scope);
+        let refresh = RefreshPolicy::new(scope);
         let source = origin.map(|origin| {
             Arc::new(Self {
                 origin,
@@ -136,7 +136,7 @@ impl TokenSource {
         if token.expires <= now {
             return Err(SaslClientError::TokenExpired);
         }
-        let first = message::first(&token.text, &self.extensions);
+        let first = message::client_first_message(&token.text, &self.extensions);
         Ok(Box::new(Exchange::Start(first)))
     }
 
@@ -190,8 +190,8 @@ fn read_unsecured(report: &mut Report<'_>, options: &BTreeMap<String, String>) -
         Err(error) => {
             let peers = report.scope.peers();
             let rule = format!("yields no token for authenticating to {peers}: {error}");
-            let fix = format!("correct the JAAS options, or set {HANDLER} to {HANDLER_ENDPOINT}");
-            report.add_hidden(Severity::Unsupported, JAAS, &rule, &fix);
+            let fix = format!("correct the JAAS options, or set {HANDLER_CONFIG} to {HANDLER_ENDPOINT}");
+            report.add_hidden(Severity::Unsupported, JAAS_CONFIG, &rule, &fix);
             None
         }
     }
@@ -207,18 +207,18 @@ fn read_endpoint(
     let endpoint = Endpoint::read(report, "sasl.oauthbearer.token.endpoint.url", jvm);
     let class = |key: &str| {
         let class = scope.text(key).unwrap_or_default();
-        class.strip_prefix(PACKAGE).unwrap_or_default().to_owned()
+        class.strip_prefix(JAVA_PACKAGE).unwrap_or_default().to_owned()
     };
 
     // Kafka's validators differ only in how much of its own token a client checks before the server
     // checks all of it.
     let validators = ["Default", "Client", "Broker"].map(|kind| format!("{kind}JwtValidator"));
-    if !validators.contains(&class(VALIDATOR)) {
+    if !validators.contains(&class(VALIDATOR_CONFIG)) {
         let rule = "is not a class that kraftd has built in";
-        report.add_shown(Severity::Unsupported, VALIDATOR, rule, "remove it");
+        report.add_shown(Severity::Unsupported, VALIDATOR_CONFIG, rule, "remove it");
     }
 
-    let (url, grant) = match (endpoint?, class(RETRIEVER).as_str()) {
+    let (url, grant) = match (endpoint?, class(RETRIEVER_CONFIG).as_str()) {
         (Endpoint::File(path), "DefaultJwtRetriever" | "FileJwtRetriever") => {
             return Some(Origin::File(path));
         }
@@ -228,7 +228,7 @@ fn read_endpoint(
         (Endpoint::Http(url), "JwtBearerJwtRetriever") => (url, Grant::of_assertion(report, jvm)?),
         _ => {
             let rule = "is not a class that kraftd has built in for this URL";
-            report.add_shown(Severity::Unsupported, RETRIEVER, rule, "remove it");
+            report.add_shown(Severity::Unsupported, RETRIEVER_CONFIG, rule, "remove it");
             return None;
         }
     };
@@ -256,7 +256,7 @@ impl ClientExchange for Exchange {
             Self::Sent => {
                 let answer = String::from_utf8_lossy(challenge);
                 *self = Self::Refused(answer.into_owned());
-                Ok(Some(message::ACKNOWLEDGE.to_vec()))
+                Ok(Some(message::REJECTION_ACK.to_vec()))
             }
             Self::Refused(response) => Err(SaslClientError::TokenRejected { response }),
             Self::Done => Err(SaslClientError::TokenExchangeOver),

@@ -12,7 +12,7 @@ use kraftd_config::Severity;
 use kraftd_config::jvm::Options;
 use kraftd_config::report::Report;
 
-const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
+const ALLOWED_URLS_PROPERTY: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// A URL in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl Endpoint {
         let endpoint = Self::parse(text.trim())
             .map_err(|error| report.add_hidden(Severity::Error, key, &error.to_string(), fix))
             .ok()?;
-        check_allowed(report, key, text.trim(), jvm, ALLOWED_URLS);
+        check_allowed(report, key, text.trim(), jvm, ALLOWED_URLS_PROPERTY);
 
         let Self::Http(url) = &endpoint else {
             return Some(endpoint);

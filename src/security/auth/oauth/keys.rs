@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
 use serde_json::Value;
 
-use super::claims::{self, Jwt, decode};
+use super::claims::{self, Jwt, decode_base64};
 use super::error::{JwkError, KeySetError, TokenError};
 use crate::pki::{INTEGER, SEQUENCE, wrap};
 
@@ -27,10 +27,10 @@ struct Key {
     id: Option<String>,
     /// `alg`: the algorithm that the key is for.
     algorithm: Option<String>,
-    kind: Kind,
+    kind: KeyMaterial,
 }
 
-enum Kind {
+enum KeyMaterial {
     /// A key that `jsonwebtoken` supports. An EC key comes with the only algorithm for its curve.
     Known(DecodingKey, Option<Algorithm>),
     /// A point on P-521, which `jsonwebtoken` does not support.
@@ -61,7 +61,7 @@ impl KeySet {
         for jwk in members {
             let id = jwk["kid"].as_str().map(str::to_owned);
             let algorithm = jwk["alg"].as_str().map(str::to_owned);
-            match Kind::new(jwk) {
+            match KeyMaterial::new(jwk) {
                 Ok(kind) => set.keys.push(Key {
                     id,
                     algorithm,
@@ -101,7 +101,7 @@ impl KeySet {
 
         let is_named = |key: &Key| id.is_none() || key.id.as_deref() == id;
         let mut keys = Vec::from_iter(self.keys.iter().filter(|key| is_named(key)));
-        keys.retain(|key| key.kind.fits(algorithm));
+        keys.retain(|key| key.kind.supports(algorithm));
         // The `alg` of a key only decides among several candidates.
         if keys.len() > 1 {
             keys.retain(|key| key.algorithm.as_deref().is_none_or(|alg| alg == name));
@@ -141,22 +141,22 @@ impl SignatureKind {
     }
 }
 
-fn bytes(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
-    let bytes = jwk[name].as_str().and_then(decode);
+fn member_bytes(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
+    let bytes = jwk[name].as_str().and_then(decode_base64);
     bytes.ok_or(JwkError::InvalidMember { name })
 }
 
 /// The big-endian number in the member `name` of a key, without leading zeros.
-fn number(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
-    let bytes = bytes(jwk, name)?.into_iter();
+fn member_number(jwk: &Value, name: &'static str) -> Result<Vec<u8>, JwkError> {
+    let bytes = member_bytes(jwk, name)?.into_iter();
     Ok(bytes.skip_while(|byte| *byte == 0).collect())
 }
 
 /// The uncompressed form of a point whose coordinates have `size` bytes.
-fn point(jwk: &Value, size: usize) -> Result<Vec<u8>, JwkError> {
+fn ec_point(jwk: &Value, size: usize) -> Result<Vec<u8>, JwkError> {
     let mut point = vec![4];
     for name in ["x", "y"] {
-        let number = number(jwk, name)?;
+        let number = member_number(jwk, name)?;
         let zeros = size.checked_sub(number.len());
         point.resize(point.len() + zeros.ok_or(JwkError::CoordinateTooLong)?, 0);
         point.extend(number);
@@ -164,7 +164,7 @@ fn point(jwk: &Value, size: usize) -> Result<Vec<u8>, JwkError> {
     Ok(point)
 }
 
-impl Kind {
+impl KeyMaterial {
     fn new(jwk: &Value) -> Result<Self, JwkError> {
         let operations = jwk["key_ops"].as_array();
         let is_for_signatures = jwk["use"].is_null() || jwk["use"] == "sig";
@@ -174,26 +174,26 @@ impl Kind {
         }
 
         let ec = |size, algorithm| {
-            let key = DecodingKey::from_ec_der(&point(jwk, size)?);
+            let key = DecodingKey::from_ec_der(&ec_point(jwk, size)?);
             Ok(Self::Known(key, Some(algorithm)))
         };
         let [kind, curve] = ["kty", "crv"].map(|name| jwk[name].as_str().unwrap_or_default());
         let key = match (kind, curve) {
             ("EC", "P-256") => return ec(32, Algorithm::ES256),
             ("EC", "P-384") => return ec(48, Algorithm::ES384),
-            ("EC", "P-521") => return point(jwk, 66).map(Self::P521),
-            ("OKP", "Ed25519") => DecodingKey::from_ed_der(&bytes(jwk, "x")?),
+            ("EC", "P-521") => return ec_point(jwk, 66).map(Self::P521),
+            ("OKP", "Ed25519") => DecodingKey::from_ed_der(&member_bytes(jwk, "x")?),
             ("oct", _) => {
-                DecodingKey::from_secret(&bytes(jwk, "k")?).map_err(|_| JwkError::EmptySecret)?
+                DecodingKey::from_secret(&member_bytes(jwk, "k")?).map_err(|_| JwkError::EmptySecret)?
             }
             ("RSA", _) => {
-                let modulus = number(jwk, "n")?;
+                let modulus = member_number(jwk, "n")?;
                 let unused = modulus.first().map_or(0, |byte| byte.leading_zeros());
                 let bits = modulus.len() * 8 - unused as usize;
                 if !(2048..=8192).contains(&bits) {
                     return Err(JwkError::RsaKeySize { bits });
                 }
-                DecodingKey::from_rsa_raw_components(&modulus, &number(jwk, "e")?)
+                DecodingKey::from_rsa_raw_components(&modulus, &member_number(jwk, "e")?)
             }
             _ => {
                 let key_type = format!("{kind} {curve}").trim().to_owned();
@@ -203,7 +203,7 @@ impl Kind {
         Ok(Self::Known(key, None))
     }
 
-    fn fits(&self, algorithm: SignatureKind) -> bool {
+    fn supports(&self, algorithm: SignatureKind) -> bool {
         match (self, algorithm) {
             (Self::P521(_), SignatureKind::Es512) => true,
             (Self::Known(key, only), SignatureKind::Known(algorithm)) => {
@@ -217,7 +217,7 @@ impl Kind {
 
     fn verify(&self, algorithm: SignatureKind, jwt: &Jwt<'_>) -> Option<bool> {
         let message = jwt.signed.as_bytes();
-        let signature = decode(jwt.signature)?;
+        let signature = decode_base64(jwt.signature)?;
         match (self, algorithm) {
             (Self::Known(key, _), SignatureKind::Known(algorithm)) => {
                 let signature = URL_SAFE_NO_PAD.encode(signature);

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use super::error::JaasOptionError;
 use super::message;
 
-const PREFIX: &str = "unsecuredLogin";
+const OPTION_PREFIX: &str = "unsecuredLogin";
 const LIFETIME_SECONDS: i64 = 3600;
 
 /// Creates tokens without a signature.
@@ -31,7 +31,7 @@ impl UnsecuredIssuer {
         let mut claims = Map::new();
         for (key, text) in options {
             let Some((kind, name)) = key
-                .strip_prefix(PREFIX)
+                .strip_prefix(OPTION_PREFIX)
                 .and_then(|rest| rest.split_once('_'))
             else {
                 continue;
@@ -42,7 +42,7 @@ impl UnsecuredIssuer {
                     Ok(number) if number.is_finite() => json!(number),
                     _ => return Err(JaasOptionError::NotNumber(key.clone())),
                 },
-                "ListClaim" => list(text),
+                "ListClaim" => parse_list_claim(text),
                 _ => continue,
             };
             if name == "exp" || name == "iat" {
@@ -53,7 +53,7 @@ impl UnsecuredIssuer {
             }
         }
 
-        let option = |name: &str| options.get(&format!("{PREFIX}{name}"));
+        let option = |name: &str| options.get(&format!("{OPTION_PREFIX}{name}"));
         let claim = option("PrincipalClaimName").map(|name| name.trim());
         let claim = claim.filter(|name| !name.is_empty()).unwrap_or("sub");
         let name = claims.get(claim).and_then(Value::as_str);
@@ -89,7 +89,7 @@ impl UnsecuredIssuer {
 }
 
 /// A list of texts; its first character separates them.
-fn list(text: &str) -> Value {
+fn parse_list_claim(text: &str) -> Value {
     let mut rest = text.chars();
     match rest.next() {
         Some(separator) if !rest.as_str().is_empty() => {

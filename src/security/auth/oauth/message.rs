@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 const SEPARATOR: char = '\u{1}';
 
 /// The client's response after the server rejected its token.
-pub(super) const ACKNOWLEDGE: &[u8] = b"\x01";
+pub(super) const REJECTION_ACK: &[u8] = b"\x01";
 
 /// The parts of a client's first message that the server uses. Extensions are accepted and ignored,
 /// as in Kafka.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct First<'a> {
+pub(super) struct ClientFirstMessage<'a> {
     /// The identity as which the client wants to act; empty if it sent none. `=2C` and `=3D` are
     /// not decoded, as in Kafka.
     pub(super) authorization_id: &'a str,
@@ -49,7 +49,7 @@ pub enum MessageError {
     InvalidToken,
 }
 
-pub(super) fn parse(message: &[u8]) -> Result<First<'_>, MessageError> {
+pub(super) fn parse(message: &[u8]) -> Result<ClientFirstMessage<'_>, MessageError> {
     let text = std::str::from_utf8(message).map_err(|_| MessageError::NotUtf8)?;
     let rest = text.strip_prefix("n,").ok_or(MessageError::InvalidHeader)?;
     let (name, rest) = rest.split_once(',').ok_or(MessageError::UnfinishedHeader)?;
@@ -95,14 +95,14 @@ pub(super) fn parse(message: &[u8]) -> Result<First<'_>, MessageError> {
     if unpadded.is_empty() || !unpadded.bytes().all(is_token) {
         return Err(MessageError::InvalidToken);
     }
-    Ok(First {
+    Ok(ClientFirstMessage {
         authorization_id,
         token,
     })
 }
 
 /// The first message of a client.
-pub(super) fn first(token: &str, extensions: &BTreeMap<String, String>) -> Vec<u8> {
+pub(super) fn client_first_message(token: &str, extensions: &BTreeMap<String, String>) -> Vec<u8> {
     let mut text = format!("n,,{SEPARATOR}auth=Bearer {token}");
     for (key, value) in extensions {
         text.push_str(&format!("{SEPARATOR}{key}={value}"));
@@ -138,7 +138,7 @@ mod tests {
     fn own_first_message_can_be_parsed() {
         let extensions = [("traceId", "1 2"), ("x", "a=b")];
         let extensions = extensions.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let message = first("a.b.c", &extensions.into());
+        let message = client_first_message("a.b.c", &extensions.into());
         assert_eq!(
             message,
             b"n,,\x01auth=Bearer a.b.c\x01traceId=1 2\x01x=a=b\x01\x01"

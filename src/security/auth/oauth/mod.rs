@@ -1,5 +1,5 @@
 //! SASL/OAUTHBEARER (RFC 7628, KIP-255, KIP-768): the tokens of clients and of this node.
-//! `net::oauth` loads the keys and the tokens.
+//! `transport::oauth` loads the keys and the tokens.
 
 mod assertion;
 mod claims;
@@ -31,6 +31,6 @@ pub use server::{KeySource, Validator};
 
 /// The name of the mechanism.
 pub const MECHANISM: &str = "OAUTHBEARER";
-/// The login module of its JAAS entries.
+/// The login module that a JAAS entry for OAUTHBEARER must name.
 pub const LOGIN_MODULE: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";

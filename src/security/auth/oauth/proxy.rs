@@ -7,7 +7,7 @@ use kraftd_core::types::quote;
 use kraftd_config::jvm::Options;
 
 /// The patterns of loopback hosts. Java adds them to every `http.nonProxyHosts` that is not empty.
-const LOOPBACK: &str = "localhost|127.*|[::1]|0.0.0.0|[::0]";
+const LOOPBACK_PATTERNS: &str = "localhost|127.*|[::1]|0.0.0.0|[::0]";
 
 /// The proxies of a JVM. By default, there are none.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ impl Proxies {
     pub fn new(jvm: &Options) -> Self {
         let direct = match jvm.property("http.nonProxyHosts") {
             Some("") => String::new(),
-            hosts => format!("{}|{LOOPBACK}", hosts.unwrap_or_default().to_lowercase()),
+            hosts => format!("{}|{LOOPBACK_PATTERNS}", hosts.unwrap_or_default().to_lowercase()),
         };
         let socks_host = jvm.property("socksProxyHost");
         Self {

@@ -6,14 +6,14 @@ use kraftd_config::Scope;
 
 /// The configs that decide when a token is refreshed.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Refresh {
+pub(super) struct RefreshPolicy {
     window_factor: f64,
     window_jitter: f64,
     min_period_ms: i64,
     buffer_ms: i64,
 }
 
-impl Refresh {
+impl RefreshPolicy {
     pub(super) fn new(scope: &Scope) -> Self {
         let double = |key: &str| scope.double(&format!("sasl.login.refresh.{key}"));
         let seconds = |key: &str| scope.number(&format!("sasl.login.refresh.{key}.seconds"));
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn token_replaced_within_window_and_periods() {
-        let refresh = Refresh {
+        let refresh = RefreshPolicy {
             window_factor: 0.8,
             window_jitter: 0.05,
             min_period_ms: 60_000,

@@ -19,9 +19,9 @@ use kraftd_config::{Scope, Severity};
 
 const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
-const SCOPE: &str = "sasl.oauthbearer.scope";
-const JWT_GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-const JWT_CLIENT: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
+const SCOPE_CONFIG: &str = "sasl.oauthbearer.scope";
+const JWT_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+const JWT_ASSERTION_TYPE: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
 
 type JaasOptions = BTreeMap<String, String>;
 
@@ -45,7 +45,7 @@ pub struct Request {
     pub retry_max: Duration,
 }
 
-/// The proof of this node's identity.
+/// The OAuth grant with which this node authenticates to the identity provider.
 #[derive(Clone)]
 pub(super) enum Grant {
     /// The value of the `Authorization` header, and the form.
@@ -130,18 +130,18 @@ impl Grant {
         jvm: &Options,
     ) -> Option<Self> {
         let scope = report.scope;
-        let scopes = config_or_jaas(scope, options, SCOPE, "scope");
+        let scopes = config_or_jaas(scope, options, SCOPE_CONFIG, "scope");
         if Assertion::is_configured(scope) {
             let id = config_or_jaas(scope, options, CLIENT_ID, "clientId");
             let fields = [
                 ("grant_type", Some("client_credentials")),
                 ("client_id", id.as_deref()),
                 ("scope", scopes.as_deref()),
-                ("client_assertion_type", Some(JWT_CLIENT)),
+                ("client_assertion_type", Some(JWT_ASSERTION_TYPE)),
                 ("client_assertion", Some("")),
             ];
             let assertion = Assertion::read(report, jvm)?;
-            return Some(Self::Assertion(form(&fields, encode), assertion));
+            return Some(Self::Assertion(form_body(&fields, encode), assertion));
         }
 
         let id = credential(report, options, CLIENT_ID, "clientId");
@@ -158,20 +158,20 @@ impl Grant {
             ("grant_type", Some("client_credentials")),
             ("scope", scopes.as_deref()),
         ];
-        let form = form(&fields, encode);
+        let form = form_body(&fields, encode);
         Some(Self::Secret(format!("Basic {basic}"), form))
     }
 
     /// An assertion as the grant (RFC 7523, section 2.1). Kafka reads no JAAS options for it.
     pub(super) fn of_assertion(report: &mut Report<'_>, jvm: &Options) -> Option<Self> {
-        let scopes = report.scope.text(SCOPE).filter(|text| !text.is_empty());
+        let scopes = report.scope.text(SCOPE_CONFIG).filter(|text| !text.is_empty());
         let fields = [
-            ("grant_type", Some(JWT_GRANT)),
+            ("grant_type", Some(JWT_GRANT_TYPE)),
             ("scope", scopes.as_deref()),
             ("assertion", Some("")),
         ];
         let assertion = Assertion::read(report, jvm)?;
-        Some(Self::Assertion(form(&fields, encode), assertion))
+        Some(Self::Assertion(form_body(&fields, encode), assertion))
     }
 }
 
@@ -180,7 +180,7 @@ fn encode(text: &str) -> String {
 }
 
 /// Joins the fields that have a value to the body of a form.
-fn form(fields: &[(&str, Option<&str>)], encode: fn(&str) -> String) -> String {
+fn form_body(fields: &[(&str, Option<&str>)], encode: fn(&str) -> String) -> String {
     let fields = fields.iter();
     let fields = fields.filter_map(|(name, value)| Some(format!("{name}={}", encode((*value)?))));
     fields.collect::<Vec<_>>().join("&")

@@ -14,24 +14,24 @@ use super::message;
 use super::proxy::Proxies;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
-use crate::auth::{JAVA_PLUGIN, Login, LoginError, SaslServerError, ServerExchange, ServerStep};
+use crate::auth::{JAVA_PLUGIN_RULE, Login, LoginError, SaslServerError, ServerExchange, ServerStep};
 use kraftd_config::jvm::{self, Options};
 use kraftd_config::report::Report;
 use kraftd_config::{Finding, Scope, Severity};
 
-const HANDLER: &str = "sasl.server.callback.handler.class";
+const HANDLER_CONFIG: &str = "sasl.server.callback.handler.class";
 const HANDLER_SIGNED: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 const HANDLER_UNSECURED: &str = "org.apache.kafka.common.security.oauthbearer.internals.unsecured\
                                  .OAuthBearerUnsecuredValidatorCallbackHandler";
-const VALIDATOR: &str = "sasl.oauthbearer.jwt.validator.class";
-const VALIDATORS: [&str; 2] = [
+const VALIDATOR_CONFIG: &str = "sasl.oauthbearer.jwt.validator.class";
+const BUILT_IN_VALIDATORS: [&str; 2] = [
     "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator",
     "org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator",
 ];
 
 /// The most tokens that a client may send in one exchange. Each costs the check of a signature.
-const TOKENS_MAX: u8 = 3;
+const TOKEN_ATTEMPTS_MAX: u8 = 3;
 
 /// Validates the tokens of the clients of one listener.
 #[derive(Debug)]
@@ -83,13 +83,13 @@ impl Validator {
         jvm: &Options,
     ) -> Result<(Arc<Self>, Vec<Finding>), Vec<Finding>> {
         let mut report = Report::new(scope);
-        let handler = scope.own(HANDLER).map(|class| class.0.trim());
+        let handler = scope.own(HANDLER_CONFIG).map(|class| class.0.trim());
         let rules = match handler {
             None | Some(HANDLER_UNSECURED) => read_unsecured(&mut report, jaas),
             Some(HANDLER_SIGNED) => read_signed(&mut report, jaas, jvm),
             Some(_) => {
                 let fix = format!("set it to {HANDLER_SIGNED}");
-                report.add_shown(Severity::Unsupported, HANDLER, JAVA_PLUGIN, &fix);
+                report.add_shown(Severity::Unsupported, HANDLER_CONFIG, JAVA_PLUGIN_RULE, &fix);
                 None
             }
         };
@@ -102,7 +102,7 @@ impl Validator {
         Box::new(Exchange {
             validator: Arc::clone(self),
             refused: None,
-            tokens_left: TOKENS_MAX,
+            tokens_left: TOKEN_ATTEMPTS_MAX,
         })
     }
 
@@ -132,7 +132,7 @@ impl Validator {
 fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
     let rule = "accepts tokens without a signature, so every client can authenticate as any user";
     let fix = format!("set it to {HANDLER_SIGNED}");
-    report.add_shown(Severity::Warning, HANDLER, rule, &fix);
+    report.add_shown(Severity::Warning, HANDLER_CONFIG, rule, &fix);
 
     match unsecured::Rules::new(&jaas.options) {
         Ok(rules) => Some(Rules::Unsecured(rules)),
@@ -147,10 +147,10 @@ fn read_unsecured(report: &mut Report<'_>, jaas: &Entry) -> Option<Rules> {
 
 fn read_signed(report: &mut Report<'_>, jaas: &Entry, jvm: &Options) -> Option<Rules> {
     let scope = report.scope;
-    let class = scope.text(VALIDATOR).unwrap_or_default();
-    if !VALIDATORS.contains(&class.trim()) {
+    let class = scope.text(VALIDATOR_CONFIG).unwrap_or_default();
+    if !BUILT_IN_VALIDATORS.contains(&class.trim()) {
         let rule = "is not a class that kraftd has built in";
-        report.add_shown(Severity::Unsupported, VALIDATOR, rule, "remove it");
+        report.add_shown(Severity::Unsupported, VALIDATOR_CONFIG, rule, "remove it");
     }
 
     let rules = signed::Rules::new(report);
@@ -188,7 +188,7 @@ impl ServerExchange for Exchange {
     fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
         // After a rejection, the client acknowledges it or sends another token.
         if let Some((answer, error)) = self.refused.take()
-            && (token == message::ACKNOWLEDGE || self.tokens_left == 0)
+            && (token == message::REJECTION_ACK || self.tokens_left == 0)
         {
             return Err(LoginError {
                 message: Some(answer),

@@ -10,8 +10,8 @@ use crate::auth::Login;
 use kraftd_config::Severity;
 use kraftd_config::report::Report;
 
-const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
-const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
+const AUDIENCE_CONFIG: &str = "sasl.oauthbearer.expected.audience";
+const ISSUER_CONFIG: &str = "sasl.oauthbearer.expected.issuer";
 
 /// The rules for signed tokens.
 #[derive(Debug)]
@@ -28,8 +28,8 @@ impl Rules {
     pub(super) fn new(report: &mut Report<'_>) -> Self {
         let scope = report.scope;
         let rules = Self {
-            audiences: scope.list(AUDIENCE),
-            issuer: trimmed(report, ISSUER),
+            audiences: scope.list(AUDIENCE_CONFIG),
+            issuer: non_blank_config(report, ISSUER_CONFIG),
             clock_skew_seconds: scope
                 .number("sasl.oauthbearer.clock.skew.seconds")
                 .unwrap_or_default(),
@@ -40,11 +40,11 @@ impl Rules {
 
         if rules.audiences.is_empty() {
             let opt_out = "sasl.oauthbearer.allow.unverified.audience";
-            report_unverified(report, AUDIENCE, opt_out, "for any audience");
+            report_unverified(report, AUDIENCE_CONFIG, opt_out, "for any audience");
         }
         if rules.issuer.is_none() {
             let opt_out = "sasl.oauthbearer.allow.unverified.issuer";
-            report_unverified(report, ISSUER, opt_out, "from any issuer");
+            report_unverified(report, ISSUER_CONFIG, opt_out, "from any issuer");
         }
         rules
     }
@@ -152,7 +152,7 @@ fn report_unverified(report: &mut Report<'_>, key: &str, opt_out: &str, accepted
     }
 }
 
-fn trimmed(report: &Report<'_>, key: &str) -> Option<String> {
+fn non_blank_config(report: &Report<'_>, key: &str) -> Option<String> {
     let text = report.scope.text(key)?;
     let text = text.trim();
     (!text.is_empty()).then(|| text.to_owned())
@@ -160,7 +160,7 @@ fn trimmed(report: &Report<'_>, key: &str) -> Option<String> {
 
 /// The name of a claim, which must not be blank.
 pub(super) fn claim_name(report: &mut Report<'_>, key: &str) -> String {
-    trimmed(report, key).unwrap_or_else(|| {
+    non_blank_config(report, key).unwrap_or_else(|| {
         let fix = "set it to a claim name, or remove it";
         report.add_shown(Severity::Error, key, "must not be blank", fix);
         String::new()

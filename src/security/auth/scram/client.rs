@@ -3,7 +3,7 @@
 use kraftd_core::types::scram::ScramMechanism;
 
 use super::messages::{ServerFinal, ServerFirst, encode, encode_name};
-use super::{TOKEN_EXTENSION, is_equal, signed, xor};
+use super::{TOKEN_EXTENSION, constant_time_eq, auth_message, xor};
 use crate::auth::{ClientExchange, SaslClientError, random};
 
 /// The maximum number of iterations that a server can request: far above that of Kafka's tools, and
@@ -37,7 +37,7 @@ impl Client {
         password: &str,
         is_token: bool,
     ) -> Self {
-        let nonce = random::text(random::bytes());
+        let nonce = random::to_base36(random::bytes());
         Self::with_nonce(mechanism, name, password, is_token, &nonce)
     }
 
@@ -86,7 +86,7 @@ impl Client {
 
         // "biws" is the header `n,,` in base64.
         let last = format!("c=biws,r={}", server.nonce);
-        let text = signed(&self.first, server.text, &last);
+        let text = auth_message(&self.first, server.text, &last);
         let client_key = mechanism.hmac(&salted, b"Client Key");
         let proof = xor(&client_key, &mechanism.hmac(&keys.stored, &text));
         let token = format!("{last},p={}", encode(&proof)).into_bytes();
@@ -107,7 +107,7 @@ impl ClientExchange for Client {
                 Ok(Some(token))
             }
             State::ProofSent(expected) => match ServerFinal::parse(challenge) {
-                Some(ServerFinal::Signature(signature)) if is_equal(&signature, &expected) => {
+                Some(ServerFinal::Signature(signature)) if constant_time_eq(&signature, &expected) => {
                     Ok(None)
                 }
                 Some(ServerFinal::Signature(_)) => Err(SaslClientError::ScramSignatureInvalid),

@@ -25,7 +25,7 @@ pub(super) struct ClientFirst<'a> {
 
 impl<'a> ClientFirst<'a> {
     pub(super) fn parse(message: &'a [u8]) -> Option<Self> {
-        let (authorization, bare) = text(message)?.strip_prefix("n,")?.split_once(',')?;
+        let (authorization, bare) = ascii_text(message)?.strip_prefix("n,")?.split_once(',')?;
         let authorization = match authorization {
             "" => None,
             set => {
@@ -37,7 +37,7 @@ impl<'a> ClientFirst<'a> {
 
         let mut parts = skip_reserved(bare);
         let name = decode_name(parts.next()?.strip_prefix("n=")?)?;
-        let nonce = nonce(parts.next()?)?;
+        let nonce = parse_nonce(parts.next()?)?;
         Some(Self {
             authorization,
             name,
@@ -66,9 +66,9 @@ pub(super) struct ServerFirst<'a> {
 
 impl<'a> ServerFirst<'a> {
     pub(super) fn parse(message: &'a [u8]) -> Option<Self> {
-        let text = text(message)?;
+        let text = ascii_text(message)?;
         let mut parts = skip_reserved(text);
-        let nonce = nonce(parts.next()?)?;
+        let nonce = parse_nonce(parts.next()?)?;
         let salt = decode(parts.next()?.strip_prefix("s=")?)?;
         let iterations = parts.next()?.strip_prefix("i=")?;
         if !iterations.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -96,10 +96,10 @@ pub(super) struct ClientFinal<'a> {
 
 impl<'a> ClientFinal<'a> {
     pub(super) fn parse(message: &'a [u8]) -> Option<Self> {
-        let (without_proof, proof) = text(message)?.rsplit_once(',')?;
+        let (without_proof, proof) = ascii_text(message)?.rsplit_once(',')?;
         let mut parts = without_proof.split(',');
         decode(parts.next()?.strip_prefix("c=")?)?;
-        let nonce = nonce(parts.next()?)?;
+        let nonce = parse_nonce(parts.next()?)?;
         parts.try_for_each(|part| extension(part).map(drop))?;
         Some(Self {
             nonce,
@@ -118,7 +118,7 @@ pub(super) enum ServerFinal<'a> {
 
 impl<'a> ServerFinal<'a> {
     pub(super) fn parse(message: &'a [u8]) -> Option<Self> {
-        let text = text(message)?;
+        let text = ascii_text(message)?;
         if let Some(error) = text.strip_prefix("e=") {
             let is_valid = !error.is_empty() && !error.contains(['=', ',']);
             return is_valid.then_some(Self::Error(error));
@@ -154,14 +154,15 @@ fn decode(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text).ok()
 }
 
-fn text(message: &[u8]) -> Option<&str> {
+fn ascii_text(message: &[u8]) -> Option<&str> {
     if !message.iter().all(|byte| matches!(byte, 1..=0x7f)) {
         return None;
     }
     std::str::from_utf8(message).ok()
 }
 
-/// The parts after `m=VALUE`, which Java ignores.
+/// Splits a SCRAM message at its commas. It skips a leading reserved attribute `m=VALUE`, as Java
+/// does.
 fn skip_reserved(text: &str) -> impl Iterator<Item = &str> {
     let reserved = text
         .strip_prefix("m=")
@@ -170,7 +171,7 @@ fn skip_reserved(text: &str) -> impl Iterator<Item = &str> {
     rest.map_or(text, |(_, rest)| rest).split(',')
 }
 
-fn nonce(part: &str) -> Option<&str> {
+fn parse_nonce(part: &str) -> Option<&str> {
     let nonce = part.strip_prefix("r=")?;
     let is_valid = !nonce.is_empty() && nonce.bytes().all(|byte| byte.is_ascii_graphic());
     is_valid.then_some(nonce)

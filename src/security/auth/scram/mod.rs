@@ -11,7 +11,7 @@ pub(super) use client::Client;
 use kraftd_core::image::{Image, ScramCredential};
 use kraftd_core::types::ScramMechanism;
 pub(super) use messages::is_name;
-pub(super) use server::{Decoys, Server};
+pub(super) use server::{DecoySalts, Server};
 
 /// The extension of a client that authenticates with a delegation token (KIP-48).
 pub(super) const TOKEN_EXTENSION: &str = "tokenauth";
@@ -37,18 +37,18 @@ pub(super) fn is_password_of(
     let salt = known.map_or(&[][..], |known| &known.salt);
     let iterations = known.map_or(ScramMechanism::ITERATIONS_MIN, |known| known.iterations);
     let salted = mechanism.salted(password.as_bytes(), salt, iterations.unsigned_abs());
-    known.is_some_and(|known| is_equal(&mechanism.keys(&salted).stored, &known.stored_key))
+    known.is_some_and(|known| constant_time_eq(&mechanism.keys(&salted).stored, &known.stored_key))
 }
 
-/// The text that both sides sign.
-fn signed(client_first: &str, server_first: &str, client_final: &str) -> Vec<u8> {
+/// The `AuthMessage` of RFC 5802, which the client's proof and the server's signature cover.
+fn auth_message(client_first: &str, server_first: &str, client_final: &str) -> Vec<u8> {
     [client_first, server_first, client_final]
         .join(",")
         .into_bytes()
 }
 
 /// Compares in constant time.
-fn is_equal(one: &[u8], other: &[u8]) -> bool {
+fn constant_time_eq(one: &[u8], other: &[u8]) -> bool {
     let pairs = one.iter().zip(other);
     let difference = pairs.fold(0, |sum, (one, other)| {
         std::hint::black_box(sum | (one ^ other))

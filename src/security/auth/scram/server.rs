@@ -7,7 +7,7 @@ use kraftd_core::types::scram::ScramMechanism;
 use kraftd_core::types::{Principal, Timestamp};
 
 use super::messages::{ClientFinal, ClientFirst, encode};
-use super::{TOKEN_EXTENSION, is_equal, signed, xor};
+use super::{TOKEN_EXTENSION, constant_time_eq, auth_message, xor};
 use crate::auth::{
     AccountName, Credentials, Login, LoginError, SaslServerError, ScramLogin, ServerExchange,
     ServerStep, TokenCredential, random,
@@ -19,9 +19,9 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Creates salts for unknown users, so that clients cannot find out which users exist (Java rejects
 /// unknown users one message earlier than wrong passwords). The same user gets the same salt again.
-pub(in crate::auth) struct Decoys([u8; 32]);
+pub(in crate::auth) struct DecoySalts([u8; 32]);
 
-impl Decoys {
+impl DecoySalts {
     pub(in crate::auth) fn new() -> Self {
         Self(random::bytes())
     }
@@ -29,7 +29,7 @@ impl Decoys {
     fn salt(&self, mechanism: ScramMechanism, name: &str) -> Vec<u8> {
         let name = format!("{} {name}", mechanism.id());
         let hash = ScramMechanism::Sha256.hmac(&self.0, name.as_bytes());
-        random::text(hash.try_into().unwrap_or_default()).into_bytes()
+        random::to_base36(hash.try_into().unwrap_or_default()).into_bytes()
     }
 }
 
@@ -37,7 +37,7 @@ impl Decoys {
 pub(in crate::auth) struct Server {
     mechanism: ScramMechanism,
     credentials: Arc<dyn Credentials>,
-    decoys: Arc<Decoys>,
+    decoys: Arc<DecoySalts>,
     /// The server's challenge. It is set between the two messages of the client.
     challenge: Option<Challenge>,
 }
@@ -63,7 +63,7 @@ impl Server {
     pub(in crate::auth) fn new(
         mechanism: ScramMechanism,
         credentials: Arc<dyn Credentials>,
-        decoys: Arc<Decoys>,
+        decoys: Arc<DecoySalts>,
     ) -> Self {
         Self {
             mechanism,
@@ -160,14 +160,14 @@ impl Server {
             }
         };
 
-        let text = signed(
+        let text = auth_message(
             &challenge.client_first,
             &challenge.server_first,
             last.without_proof,
         );
         let signature = self.mechanism.hmac(&stored, &text);
         let key = self.mechanism.hash(&xor(&signature, &last.proof));
-        let is_proven = is_equal(&key, &stored) && last.proof.len() == signature.len();
+        let is_proven = constant_time_eq(&key, &stored) && last.proof.len() == signature.len();
 
         let login = match challenge.account {
             Account::UnknownUser => return Err(SaslServerError::UnknownUser(name).into()),
@@ -208,7 +208,7 @@ impl ServerExchange for Server {
             return self.finish(challenge, token);
         }
 
-        let challenge = self.challenge(token, now, &random::text(random::bytes()))?;
+        let challenge = self.challenge(token, now, &random::to_base36(random::bytes()))?;
         let token = challenge.server_first.clone().into_bytes();
         self.challenge = Some(challenge);
         Ok(ServerStep::Challenge(token))

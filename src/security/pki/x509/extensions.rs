@@ -6,16 +6,16 @@ use super::general_name::{GeneralName, is_standard_extension};
 use crate::pki::der::{self, BITS, BOOLEAN, INTEGER, OCTETS, OID, SEQUENCE, Value};
 use crate::pki::error::CertificateError;
 
-const KEY_ID: &str = "2.5.29.14";
+const SUBJECT_KEY_ID: &str = "2.5.29.14";
 const KEY_USAGE: &str = "2.5.29.15";
-const NAMES: &str = "2.5.29.17";
+const SUBJECT_ALT_NAME: &str = "2.5.29.17";
 const BASIC_CONSTRAINTS: &str = "2.5.29.19";
 const NAME_CONSTRAINTS: &str = "2.5.29.30";
 const POLICIES: &str = "2.5.29.32";
 const POLICY_MAPPINGS: &str = "2.5.29.33";
-const AUTHORITY_ID: &str = "2.5.29.35";
+const AUTHORITY_KEY_ID: &str = "2.5.29.35";
 const POLICY_CONSTRAINTS: &str = "2.5.29.36";
-const PURPOSES: &str = "2.5.29.37";
+const EXTENDED_KEY_USAGE: &str = "2.5.29.37";
 const INHIBIT_ANY_POLICY: &str = "2.5.29.54";
 const NETSCAPE_TYPE: &str = "2.16.840.1.113730.1.1";
 
@@ -69,7 +69,7 @@ impl<'a> Extensions<'a> {
             }
 
             let is_resolved = match extensions.add(id, *is_critical, Value::parse(bytes)) {
-                Some(true) => ![KEY_ID, AUTHORITY_ID, NETSCAPE_TYPE].contains(&id.as_str()),
+                Some(true) => ![SUBJECT_KEY_ID, AUTHORITY_KEY_ID, NETSCAPE_TYPE].contains(&id.as_str()),
                 Some(false) if *is_critical && is_standard_extension(id) => {
                     return Err(CertificateError::CriticalExtension { id: id.clone() });
                 }
@@ -94,11 +94,11 @@ impl<'a> Extensions<'a> {
             |field: Option<Value<'_>>| field.map_or(Some(None), |field| field.count().map(Some));
 
         match id {
-            KEY_ID => self.key_id = Some(value?.of(OCTETS)?),
+            SUBJECT_KEY_ID => self.key_id = Some(value?.of(OCTETS)?),
             KEY_USAGE => self.key_usage = Some(flags()?),
             NETSCAPE_TYPE => self.netscape_type = Some(flags()?),
-            PURPOSES => self.purposes = Some(value?.each(SEQUENCE, Value::oid)?),
-            AUTHORITY_ID => {
+            EXTENDED_KEY_USAGE => self.purposes = Some(value?.each(SEQUENCE, Value::oid)?),
+            AUTHORITY_KEY_ID => {
                 let [key, issuer, serial] = value?.optional([0x80, 0xa1, 0x82])?;
                 if let Some(issuer) = issuer {
                     issuer.each(0xa1, GeneralName::read)?;
@@ -106,7 +106,7 @@ impl<'a> Extensions<'a> {
                 self.authority_key_id = key.map(|field| field.content);
                 self.authority_serial = serial.map(|field| field.content);
             }
-            NAMES => {
+            SUBJECT_ALT_NAME => {
                 let names = value?.each(SEQUENCE, GeneralName::read)?;
                 let is_valid = !names.is_empty() && names.iter().all(GeneralName::is_valid_name);
                 if is_critical && !is_valid {
@@ -121,7 +121,7 @@ impl<'a> Extensions<'a> {
                 self.path_length = count(length)?;
             }
             NAME_CONSTRAINTS => {
-                let [permitted, excluded] = value?.optional([0xa0, 0xa1])?.map(subtrees);
+                let [permitted, excluded] = value?.optional([0xa0, 0xa1])?.map(read_subtrees);
                 let both = [permitted?, excluded?];
                 let is_valid = both.iter().flatten().all(GeneralName::is_valid_constraint);
                 if is_critical && !is_valid {
@@ -130,7 +130,7 @@ impl<'a> Extensions<'a> {
                 self.constraints = Some(both);
             }
             POLICIES => {
-                let policies = value?.each(SEQUENCE, policy)?;
+                let policies = value?.each(SEQUENCE, read_policy)?;
                 self.has_critical_qualifier =
                     is_critical && policies.iter().any(|(_, has_qualifier)| *has_qualifier);
                 self.policies = policies.into_iter().map(|(id, _)| id).collect();
@@ -153,7 +153,7 @@ impl<'a> Extensions<'a> {
 
 /// Reads the names of a list of name constraints. It rejects a distance other than the default, as
 /// Java does.
-fn subtrees(list: Option<Value<'_>>) -> Option<Vec<GeneralName<'_>>> {
+fn read_subtrees(list: Option<Value<'_>>) -> Option<Vec<GeneralName<'_>>> {
     let Some(list) = list else {
         return Some(Vec::new());
     };
@@ -169,7 +169,7 @@ fn subtrees(list: Option<Value<'_>>) -> Option<Vec<GeneralName<'_>>> {
 }
 
 /// The identifier of a policy, and whether it has qualifiers: texts for people.
-fn policy(value: Value<'_>) -> Option<(String, bool)> {
+fn read_policy(value: Value<'_>) -> Option<(String, bool)> {
     let [id, qualifiers] = value.optional([OID, SEQUENCE])?;
     if let Some(all) = qualifiers {
         let kinds = all.each(SEQUENCE, |qualifier| {

@@ -2,17 +2,17 @@
 
 use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 
-use super::whole_bytes;
+use super::bit_string_bytes;
 use crate::pki::der::{INTEGER, SEQUENCE, Value};
 
-const RSA: &str = "1.2.840.113549.1.1.1";
-const PSS: &str = "1.2.840.113549.1.1.10";
-const MGF1: &str = "1.2.840.113549.1.1.8";
-const EC: &str = "1.2.840.10045.2.1";
-const SHA1: &str = "1.3.14.3.2.26";
+const RSA_OID: &str = "1.2.840.113549.1.1.1";
+const PSS_OID: &str = "1.2.840.113549.1.1.10";
+const MGF1_OID: &str = "1.2.840.113549.1.1.8";
+const EC_OID: &str = "1.2.840.10045.2.1";
+const SHA1_OID: &str = "1.3.14.3.2.26";
 
 /// The curves and the other types whose keys have a fixed number of bytes.
-const FIXED: [(&str, usize, AlgorithmIdentifier); 7] = [
+const FIXED_SIZE_KEYS: [(&str, usize, AlgorithmIdentifier); 7] = [
     ("1.2.840.10045.3.1.7", 65, alg_id::ECDSA_P256),
     ("1.3.132.0.34", 97, alg_id::ECDSA_P384),
     ("1.3.132.0.35", 133, alg_id::ECDSA_P521),
@@ -53,23 +53,24 @@ impl<'a> PublicKey<'a> {
     pub(super) fn read(value: Value<'a>) -> Option<Self> {
         let [algorithm, bytes] = value.fields(SEQUENCE)?;
         let (id, parameters) = algorithm.algorithm()?;
-        let bytes = whole_bytes(bytes)?;
+        let bytes = bit_string_bytes(bytes)?;
 
-        let kind = if id == RSA || id == PSS {
+        let kind = if id == RSA_OID || id == PSS_OID {
             KeyType::Rsa {
                 bits: rsa_bits(bytes)?,
-                is_pss: id == PSS,
+                is_pss: id == PSS_OID,
                 restriction: Algorithm::read(algorithm)?.pss,
             }
         } else {
-            let curve = if id == EC {
+            let curve = if id == EC_OID {
                 parameters.and_then(Value::oid)
             } else {
                 None
             };
             let name = curve.as_ref().unwrap_or(&id);
-            match FIXED.iter().enumerate().find(|(_, (oid, ..))| oid == name) {
-                // The first three are curves. Java reads only points that are not compressed.
+            match FIXED_SIZE_KEYS.iter().enumerate().find(|(_, (oid, ..))| oid == name) {
+                // The first three entries of the table are EC curves, for which Java reads only
+                // uncompressed points (prefix 4).
                 Some((at, &(_, length, kind))) => {
                     let is_valid = if at < 3 {
                         curve.is_some() && bytes.starts_with(&[4])
@@ -113,7 +114,7 @@ impl Algorithm {
     pub(super) fn read(value: Value<'_>) -> Option<Self> {
         let (id, parameters) = value.algorithm()?;
         let pss = match parameters {
-            Some(parameters) if id == PSS => Some(Pss::read(parameters)?),
+            Some(parameters) if id == PSS_OID => Some(Pss::read(parameters)?),
             Some(_) => return None,
             None => None,
         };
@@ -147,16 +148,16 @@ impl Pss {
                 id.strip_prefix("2.16.840.1.101.3.4.2."),
                 Some("1" | "2" | "3" | "4")
             );
-            (parameters.is_none() && (is_sha2 || id == SHA1)).then_some(id)
+            (parameters.is_none() && (is_sha2 || id == SHA1_OID)).then_some(id)
         };
         let mask_hash = |field: Value<'_>| {
             let (id, hash) = Value::parse(field.content)?.algorithm()?;
-            if id != MGF1 {
+            if id != MGF1_OID {
                 return None;
             }
             sha(hash?)
         };
-        let default = || Some(SHA1.to_owned());
+        let default = || Some(SHA1_OID.to_owned());
 
         trailer
             .map_or(Some(1), number)

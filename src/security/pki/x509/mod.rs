@@ -15,7 +15,7 @@ pub(crate) use extensions::Extensions;
 pub(crate) use general_name::{GeneralName, is_host_name};
 pub(crate) use key::{Algorithm, KeyType, Pss, PublicKey};
 pub(super) use name::utf16;
-pub(crate) use name::{Name, Naming, fold};
+pub(crate) use name::{Name, SubjectFormat, normalize_name};
 use rustls::pki_types::UnixTime;
 
 use crate::pki::der::{self, BITS, INTEGER, SEQUENCE, Value};
@@ -41,7 +41,7 @@ pub(crate) struct Certificate<'a> {
     pub(crate) extensions: Extensions<'a>,
 }
 
-fn field<T>(field: &'static str, value: Option<T>) -> Result<T, CertificateError> {
+fn require_field<T>(field: &'static str, value: Option<T>) -> Result<T, CertificateError> {
     value.ok_or(CertificateError::MalformedField { field })
 }
 
@@ -49,27 +49,27 @@ impl<'a> Certificate<'a> {
     /// Reads a certificate that fills `raw`.
     pub(crate) fn parse(raw: &'a [u8]) -> Result<Self, CertificateError> {
         let whole = Value::parse(raw).and_then(|value| value.fields(SEQUENCE));
-        let [signed, outer_algorithm, signature] = field("encoding", whole)?;
-        let fields = field("encoding", signed.items(SEQUENCE))?;
+        let [signed, outer_algorithm, signature] = require_field("encoding", whole)?;
+        let fields = require_field("encoding", signed.items(SEQUENCE))?;
 
         let (version, fields) = match &fields[..] {
             [first, rest @ ..] if first.tag == 0xa0 => {
                 let number = first.fields(0xa0).and_then(|[value]| value.number());
-                let number = field("version", number.filter(|number| *number < 3))?;
+                let number = require_field("version", number.filter(|number| *number < 3))?;
                 (number + 1, rest)
             }
             all => (1, all),
         };
 
         let (&[serial, algorithm, issuer, validity, subject, key], rest) =
-            field("encoding", fields.split_first_chunk())?;
+            require_field("encoding", fields.split_first_chunk())?;
         let [issuer_id, subject_id, extensions] =
-            field("encoding", der::by_tags(rest, [0x81, 0x82, 0xa3]))?;
+            require_field("encoding", der::by_tags(rest, [0x81, 0x82, 0xa3]))?;
         if (version < 2 && !rest.is_empty()) || (version < 3 && extensions.is_some()) {
             return Err(CertificateError::FieldsOfLaterVersion { version });
         }
         for id in [issuer_id, subject_id].into_iter().flatten() {
-            field("unique id", id.flags())?;
+            require_field("unique id", id.flags())?;
         }
 
         if algorithm.algorithm() != outer_algorithm.algorithm() {
@@ -77,20 +77,20 @@ impl<'a> Certificate<'a> {
         }
 
         let times = validity.each(SEQUENCE, time::read);
-        let [starts, ends] = field("validity", times.and_then(|times| times.try_into().ok()))?;
+        let [starts, ends] = require_field("validity", times.and_then(|times| times.try_into().ok()))?;
         let serial = serial.of(INTEGER).filter(|bytes| !bytes.is_empty());
         let certificate = Self {
             raw,
             signed: signed.raw,
-            algorithm: field("signature algorithm", Algorithm::read(algorithm))?,
-            signature: field("signature", whole_bytes(signature))?,
+            algorithm: require_field("signature algorithm", Algorithm::read(algorithm))?,
+            signature: require_field("signature", bit_string_bytes(signature))?,
             version,
-            serial: field("serial", serial)?,
-            issuer: field("issuer", Name::read(issuer).filter(|name| !name.is_empty()))?,
-            subject: field("subject", Name::read(subject))?,
+            serial: require_field("serial", serial)?,
+            issuer: require_field("issuer", Name::read(issuer).filter(|name| !name.is_empty()))?,
+            subject: require_field("subject", Name::read(subject))?,
             starts,
             ends,
-            key: field("public key", PublicKey::read(key))?,
+            key: require_field("public key", PublicKey::read(key))?,
             extensions: extensions.map_or_else(|| Ok(Extensions::default()), Extensions::read)?,
         };
 
@@ -117,6 +117,6 @@ impl<'a> Certificate<'a> {
 }
 
 /// A bit string without unused bits.
-fn whole_bytes(value: Value<'_>) -> Option<&[u8]> {
+fn bit_string_bytes(value: Value<'_>) -> Option<&[u8]> {
     value.of(BITS)?.strip_prefix(&[0])
 }

@@ -5,10 +5,11 @@ use std::fmt::{self, Write as _};
 use crate::pki::der::{SEQUENCE, SET, Value};
 
 const COMMON_NAME: &str = "2.5.4.3";
-const MAIL: &str = "1.2.840.113549.1.9.1";
+const EMAIL_OID: &str = "1.2.840.113549.1.9.1";
 
-/// The types with a name in Java. Others are written as numbers, with their value in hex.
-const KEYWORDS: [(&str, &str); 9] = [
+/// The attribute types that Java writes with a keyword. It writes the others as an object
+/// identifier, with their value in hex.
+const ATTRIBUTE_KEYWORDS: [(&str, &str); 9] = [
     (COMMON_NAME, "CN"),
     ("2.5.4.6", "C"),
     ("2.5.4.7", "L"),
@@ -20,17 +21,17 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-const UTF8: u8 = 12;
-const PRINTABLE: u8 = 19;
-const T61: u8 = 20;
-const IA5: u8 = 22;
-const GENERAL: u8 = 27;
-const UNIVERSAL: u8 = 28;
-const BMP: u8 = 30;
+const UTF8_STRING: u8 = 12;
+const PRINTABLE_STRING: u8 = 19;
+const T61_STRING: u8 = 20;
+const IA5_STRING: u8 = 22;
+const GENERAL_STRING: u8 = 27;
+const UNIVERSAL_STRING: u8 = 28;
+const BMP_STRING: u8 = 30;
 
 /// The JDK version whose way to write a distinguished name is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Naming {
+pub(crate) enum SubjectFormat {
     /// JDK 17 reads the bytes of every string as UTF-8.
     Jdk17,
     /// JDK 25 reads a BMPString as UTF-16, and the other old strings as Latin-1.
@@ -87,10 +88,10 @@ impl<'a> Name<'a> {
     }
 
     /// The name as the text from which a principal is derived.
-    pub(crate) fn text(&self, naming: Naming) -> String {
+    pub(crate) fn text(&self, naming: SubjectFormat) -> String {
         let mut parts = Vec::new();
         for part in self.parts.iter().rev() {
-            let attributes = part.iter().map(|attribute| attribute.written(naming));
+            let attributes = part.iter().map(|attribute| attribute.to_rfc2253(naming));
             parts.push(Vec::from_iter(attributes).join("+"));
         }
         parts.join(",")
@@ -105,7 +106,7 @@ impl<'a> Name<'a> {
 
     pub(crate) fn mail_addresses(&self) -> impl Iterator<Item = &str> {
         let attributes = self.parts.iter().flatten();
-        let addresses = attributes.filter(|attribute| attribute.id == MAIL);
+        let addresses = attributes.filter(|attribute| attribute.id == EMAIL_OID);
         addresses.map(|address| address.text.as_deref().unwrap_or_default())
     }
 }
@@ -118,7 +119,7 @@ impl PartialEq for Name<'_> {
 
 impl fmt::Display for Name<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text(Naming::Jdk25))
+        f.write_str(&self.text(SubjectFormat::Jdk25))
     }
 }
 
@@ -129,13 +130,13 @@ impl<'a> Attribute<'a> {
         let [id, value] = pair.fields(SEQUENCE)?;
         let bytes = value.content;
         let text = match value.tag {
-            UTF8 => Some(str::from_utf8(bytes).ok()?.to_owned()),
-            PRINTABLE | T61 | IA5 | GENERAL => {
+            UTF8_STRING => Some(str::from_utf8(bytes).ok()?.to_owned()),
+            PRINTABLE_STRING | T61_STRING | IA5_STRING | GENERAL_STRING => {
                 Some(bytes.iter().copied().map(char::from).collect())
             }
             // JDK 25 rejects pairs of surrogates too.
-            BMP => Some(utf16(bytes).filter(|text| 2 * text.chars().count() == bytes.len())?),
-            UNIVERSAL => {
+            BMP_STRING => Some(utf16(bytes).filter(|text| 2 * text.chars().count() == bytes.len())?),
+            UNIVERSAL_STRING => {
                 let (letters, []) = bytes.as_chunks() else {
                     return None;
                 };
@@ -149,15 +150,15 @@ impl<'a> Attribute<'a> {
     }
 
     fn keyword(&self) -> Option<&'static str> {
-        let (_, keyword) = KEYWORDS.into_iter().find(|(id, _)| *id == self.id)?;
+        let (_, keyword) = ATTRIBUTE_KEYWORDS.into_iter().find(|(id, _)| *id == self.id)?;
         Some(keyword)
     }
 
-    fn written(&self, naming: Naming) -> String {
+    fn to_rfc2253(&self, naming: SubjectFormat) -> String {
         match (self.keyword(), &self.text, naming) {
-            _ if self.value.tag == UNIVERSAL => self.in_hex(),
-            (Some(keyword), Some(text), Naming::Jdk25) => format!("{keyword}={}", escape(text)),
-            (Some(keyword), Some(_), Naming::Jdk17) => {
+            _ if self.value.tag == UNIVERSAL_STRING => self.in_hex(),
+            (Some(keyword), Some(text), SubjectFormat::Jdk25) => format!("{keyword}={}", escape(text)),
+            (Some(keyword), Some(_), SubjectFormat::Jdk17) => {
                 let text = String::from_utf8_lossy(self.value.content);
                 format!("{keyword}={}", escape(&text))
             }
@@ -177,10 +178,10 @@ impl<'a> Attribute<'a> {
     /// as texts, and only for named types.
     fn canonical(&self) -> String {
         match (self.keyword(), &self.text, self.value.tag) {
-            (Some(keyword), Some(text), UTF8 | PRINTABLE) => {
+            (Some(keyword), Some(text), UTF8_STRING | PRINTABLE_STRING) => {
                 // Java escapes a leading `#` before it removes spaces.
                 let mark = if text.starts_with('#') { "\\" } else { "" };
-                let text = fold(text.trim_matches(|letter| letter <= ' '));
+                let text = normalize_name(text.trim_matches(|letter| letter <= ' '));
                 format!("{keyword}={mark}{}", escape(&text))
             }
             _ => self.in_hex(),
@@ -220,7 +221,7 @@ pub(crate) fn utf16(bytes: &[u8]) -> Option<String> {
 }
 
 /// Removes the differences between names that Java ignores: case and runs of spaces.
-pub(crate) fn fold(name: &str) -> String {
+pub(crate) fn normalize_name(name: &str) -> String {
     let text = name.to_uppercase().to_lowercase();
     let words = text.split(' ').filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join(" ")
@@ -232,6 +233,6 @@ mod tests {
 
     #[test]
     fn only_case_and_spaces_are_folded() {
-        assert_eq!(fold(" A  b\tC"), "a b\tc");
+        assert_eq!(normalize_name(" A  b\tC"), "a b\tc");
     }
 }

@@ -11,7 +11,7 @@ const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 
 /// Takes a number of two digits, if it is below `limit`.
-fn take(rest: &mut &[u8], limit: i8) -> Option<i8> {
+fn take_two_digits(rest: &mut &[u8], limit: i8) -> Option<i8> {
     let [tens @ b'0'..=b'9', ones @ b'0'..=b'9', after @ ..] = *rest else {
         return None;
     };
@@ -26,18 +26,18 @@ fn take(rest: &mut &[u8], limit: i8) -> Option<i8> {
 /// an offset are allowed. Times before 1970 become its start.
 pub(super) fn read(value: Value<'_>) -> Option<UnixTime> {
     let rest = &mut &*value.content;
-    let year = match (value.tag, i16::from(take(rest, 100)?)) {
+    let year = match (value.tag, i16::from(take_two_digits(rest, 100)?)) {
         (UTC_TIME, year @ ..50) => 2000 + year,
         (UTC_TIME, year) => 1900 + year,
-        (GENERALIZED_TIME, century) => 100 * century + i16::from(take(rest, 100)?),
+        (GENERALIZED_TIME, century) => 100 * century + i16::from(take_two_digits(rest, 100)?),
         _ => return None,
     };
-    let month = take(rest, 13)?;
-    let day = take(rest, 32)?;
+    let month = take_two_digits(rest, 13)?;
+    let day = take_two_digits(rest, 32)?;
 
-    let hour = take(rest, 24)?;
-    let minute = take(rest, 60)?;
-    let second = take(rest, 60);
+    let hour = take_two_digits(rest, 24)?;
+    let minute = take_two_digits(rest, 60)?;
+    let second = take_two_digits(rest, 60);
     if let (GENERALIZED_TIME, Some(_), [b'.', b'0'..=b'9', ..]) = (value.tag, second, *rest) {
         let digits = rest[1..].iter().take_while(|byte| byte.is_ascii_digit());
         *rest = &rest[1 + digits.count()..];
@@ -47,7 +47,7 @@ pub(super) fn read(value: Value<'_>) -> Option<UnixTime> {
         b"Z" => 0,
         [sign @ (b'+' | b'-'), digits @ ..] if digits.len() == 4 => {
             *rest = digits;
-            let minutes = 60 * i64::from(take(rest, 24)?) + i64::from(take(rest, 60)?);
+            let minutes = 60 * i64::from(take_two_digits(rest, 24)?) + i64::from(take_two_digits(rest, 60)?);
             minutes * if *sign == b'+' { 60 } else { -60 }
         }
         _ => return None,

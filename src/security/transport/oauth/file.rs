@@ -23,7 +23,7 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Reads a file of at most [`BYTES_MAX`] bytes on a thread that may block.
-pub(super) async fn read_later(path: PathBuf) -> anyhow::Result<Vec<u8>> {
+pub(super) async fn read_async(path: PathBuf) -> anyhow::Result<Vec<u8>> {
     let read = tokio::task::spawn_blocking(move || read(&path)).await;
     read.unwrap_or_else(|_| Err(anyhow!("was not read, as this node is stopping")))
 }

@@ -8,19 +8,19 @@ use anyhow::{Context as _, ensure};
 use hyper::StatusCode;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::failures::{Failures, Retries};
+use super::failures::{FailureLogLimiter, RetryBackoff};
 use super::http::{Call, Client};
-use super::{check_trust, config_error, file};
+use super::{check_truststore, config_error, file};
 use crate::auth::oauth::{Endpoint, HttpUrl, KeySet, KeySource, Validator};
 use kraftd_config::{Finding, Scope};
 
-const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const JWKS_URL_CONFIG: &str = "sasl.oauthbearer.jwks.endpoint.url";
 /// The interval of checks for a changed file.
-const FILE_PERIOD: Duration = Duration::from_secs(2);
+const FILE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Java's timeout for key sets.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The minimum time between refreshes for tokens with unknown keys, as in Java.
-const UNKNOWN_KEY_PERIOD: Duration = Duration::from_secs(60);
+const UNKNOWN_KEY_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// The backoff after all retries have failed. It is shorter without keys, because no client can
 /// authenticate then.
 const BACKOFF_WITHOUT_KEYS: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ pub fn load_keys(scope: &Scope, validator: &Validator) -> Vec<Finding> {
     };
     let path = match &source.endpoint {
         Endpoint::File(path) => path,
-        Endpoint::Http(url) => return check_trust(scope, url, &source.trust),
+        Endpoint::Http(url) => return check_truststore(scope, url, &source.trust),
     };
 
     match file::read(path).and_then(|text| Ok(KeySet::parse(&text)?)) {
@@ -47,7 +47,7 @@ pub fn load_keys(scope: &Scope, validator: &Validator) -> Vec<Finding> {
             let value = source.endpoint.to_string();
             let rule = format!("yields no keys to validate tokens: {error:#}");
             let fix = "point it to a readable JWKS file";
-            vec![config_error(scope, URL, &value, &rule, fix)]
+            vec![config_error(scope, JWKS_URL_CONFIG, &value, &rule, fix)]
         }
     }
 }
@@ -65,28 +65,28 @@ pub async fn follow_keys(validator: Arc<Validator>) {
 }
 
 async fn follow_file(source: &KeySource, path: &Path) {
-    let mut failures = Failures::default();
+    let mut failures = FailureLogLimiter::default();
     let mut last = Vec::new();
     loop {
-        match file::read_later(path.to_owned()).await {
+        match file::read_async(path.to_owned()).await {
             Ok(text) if text == last => {}
             Ok(text) => {
                 let keys = KeySet::parse(&text).map_err(Into::into);
-                accept(source, keys, &mut failures);
+                update_keys(source, keys, &mut failures);
                 last = text;
             }
-            Err(error) => accept(source, Err(error), &mut failures),
+            Err(error) => update_keys(source, Err(error), &mut failures),
         }
-        sleep(FILE_PERIOD).await;
+        sleep(FILE_POLL_INTERVAL).await;
     }
 }
 
 async fn follow_url(source: &KeySource, url: &HttpUrl) {
-    let mut failures = Failures::default();
+    let mut failures = FailureLogLimiter::default();
     let mut expedited: Option<Instant> = None;
     loop {
         let started = Instant::now();
-        let mut retries = Retries::new(source.retry_backoff, source.retry_max);
+        let mut retries = RetryBackoff::new(source.retry_backoff, source.retry_max);
         let keys = loop {
             let keys = fetch(url, source).await;
             if keys.is_ok() || !retries.wait().await {
@@ -99,14 +99,14 @@ async fn follow_url(source: &KeySource, url: &HttpUrl) {
             Err(_) if source.keys.load().is_empty() => BACKOFF_WITHOUT_KEYS,
             Err(_) => source.refresh.min(BACKOFF_WITH_KEYS),
         };
-        accept(source, keys, &mut failures);
+        update_keys(source, keys, &mut failures);
 
         // A token with an unknown key causes an early refresh. Any client can send one, so these
         // refreshes are limited.
         let unknown_key = async {
             source.unknown_key.notified().await;
             if let Some(last) = expedited {
-                sleep_until(last + UNKNOWN_KEY_PERIOD).await;
+                sleep_until(last + UNKNOWN_KEY_REFRESH_INTERVAL).await;
             }
         };
         tokio::select! {
@@ -130,7 +130,7 @@ pub(super) async fn fetch(url: &HttpUrl, source: &KeySource) -> anyhow::Result<K
 }
 
 /// Uses the new keys or, after a failure, keeps the old ones.
-fn accept(source: &KeySource, keys: anyhow::Result<KeySet>, failures: &mut Failures) {
+fn update_keys(source: &KeySource, keys: anyhow::Result<KeySet>, failures: &mut FailureLogLimiter) {
     let endpoint = &source.endpoint;
     match keys {
         Ok(keys) => {

@@ -17,7 +17,7 @@ use crate::auth::finding;
 use crate::auth::oauth::{HttpUrl, Trust};
 use kraftd_config::{Finding, FindingKind, Scope, Severity};
 
-const JAAS: &str = "sasl.jaas.config";
+const JAAS_CONFIG: &str = "sasl.jaas.config";
 
 /// An error in the config `key`. `value` must contain no secret.
 fn config_error(scope: &Scope, key: &str, value: &str, rule: &str, fix: &str) -> Finding {
@@ -26,7 +26,7 @@ fn config_error(scope: &Scope, key: &str, value: &str, rule: &str, fix: &str) ->
 }
 
 /// Checks that the truststore in the options `ssl...` of a JAAS entry is readable.
-fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
+fn check_truststore(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
     let Err(reason) = http::load_tls(url, trust) else {
         return Vec::new();
     };
@@ -36,6 +36,6 @@ fn check_trust(scope: &Scope, url: &HttpUrl, trust: &Trust) -> Vec<Finding> {
                -Djavax.net.ssl.trustStore";
     vec![Finding {
         kind: FindingKind::Tls,
-        ..config_error(scope, JAAS, "[hidden]", &rule, fix)
+        ..config_error(scope, JAAS_CONFIG, "[hidden]", &rule, fix)
     }]
 }

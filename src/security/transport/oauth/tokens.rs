@@ -12,15 +12,15 @@ use serde_json::Value;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::failures::{Failures, Retries};
+use super::failures::{FailureLogLimiter, RetryBackoff};
 use super::file;
 use super::http::{Answer, Call, Client};
-use super::{JAAS, check_trust, config_error};
+use super::{JAAS_CONFIG, check_truststore, config_error};
 use crate::auth::oauth::{Origin, Request, TokenSource};
 use crate::transport::wall_clock;
 use kraftd_config::{Finding, Scope};
 
-const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+const TOKEN_URL_CONFIG: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The timeout where the configuration sets none.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Java's backoff after all retries have failed.
@@ -28,9 +28,9 @@ const BACKOFF: Duration = Duration::from_secs(10);
 /// The minimum time between renewals.
 const RENEWAL_PERIOD_MIN: Duration = Duration::from_secs(1);
 /// The longest sleep before the wall clock is read again, since it may jump.
-const CLOCK_PERIOD_MS_MAX: u64 = 60_000;
+const SLEEP_MS_MAX: u64 = 60_000;
 /// Status codes after which Java does not retry.
-const FINAL_STATUSES: [u16; 17] = [
+const NON_RETRIABLE_STATUSES: [u16; 17] = [
     400, 401, 402, 403, 404, 405, 406, 407, 409, 410, 411, 412, 413, 414, 415, 501, 505,
 ];
 
@@ -40,15 +40,15 @@ const FINAL_STATUSES: [u16; 17] = [
 pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
     let now = wall_clock();
     let (key, value, token) = match &tokens.origin {
-        Origin::UnsecuredIssuer(issuer) => (JAAS, "[hidden]".to_owned(), Ok(issuer.token(now))),
+        Origin::UnsecuredIssuer(issuer) => (JAAS_CONFIG, "[hidden]".to_owned(), Ok(issuer.token(now))),
         Origin::File(path) => {
             let value = format!("file:{}", path.display());
-            (URL, value, file::read(path).map(text))
+            (TOKEN_URL_CONFIG, value, file::read(path).map(lossy_utf8))
         }
         Origin::Provider(request) => return check_request(scope, request),
     };
 
-    let accepted = token.and_then(|token| Ok(tokens.accept(&token, now, chance())?));
+    let accepted = token.and_then(|token| Ok(tokens.accept(&token, now, random_fraction())?));
     let Err(error) = accepted else {
         return Vec::new();
     };
@@ -60,22 +60,22 @@ pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
 }
 
 fn check_request(scope: &Scope, request: &Request) -> Vec<Finding> {
-    let mut findings = check_trust(scope, &request.url, &request.trust);
+    let mut findings = check_truststore(scope, &request.url, &request.trust);
     if let Err(reason) = request.content(wall_clock(), file::read) {
         let url = request.url.to_string();
         let rule = format!("needs an assertion, but {reason}");
-        findings.push(config_error(scope, URL, &url, &rule, "correct the file"));
+        findings.push(config_error(scope, TOKEN_URL_CONFIG, &url, &rule, "correct the file"));
     }
     findings
 }
 
 /// Renews this node's token as long as the node runs.
 pub async fn follow_tokens(tokens: Arc<TokenSource>) {
-    let mut failures = Failures::default();
+    let mut failures = FailureLogLimiter::default();
     loop {
         let rest = tokens.refresh_at().map_or(0, |at| at.0 - wall_clock().0);
         if let Ok(ms @ 1..) = u64::try_from(rest) {
-            sleep(Duration::from_millis(ms.min(CLOCK_PERIOD_MS_MAX))).await;
+            sleep(Duration::from_millis(ms.min(SLEEP_MS_MAX))).await;
             continue;
         }
 
@@ -105,12 +105,12 @@ pub async fn renew(tokens: &TokenSource) -> anyhow::Result<()> {
     let token = match &tokens.origin {
         Origin::UnsecuredIssuer(issuer) => issuer.token(wall_clock()),
         Origin::File(path) => {
-            let read = file::read_later(path.clone()).await;
-            text(read.map_err(|error| anyhow!("the file {} {error:#}", path.display()))?)
+            let read = file::read_async(path.clone()).await;
+            lossy_utf8(read.map_err(|error| anyhow!("the file {} {error:#}", path.display()))?)
         }
         Origin::Provider(request) => fetch(request).await?,
     };
-    Ok(tokens.accept(&token, wall_clock(), chance())?)
+    Ok(tokens.accept(&token, wall_clock(), random_fraction())?)
 }
 
 /// Requests a token from the identity provider.
@@ -136,7 +136,7 @@ pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
         ..Call::like_java(&request.proxies)
     };
 
-    let mut retries = Retries::new(request.retry_backoff, request.retry_max);
+    let mut retries = RetryBackoff::new(request.retry_backoff, request.retry_max);
     loop {
         let answer = client.send(&request.url, call.clone()).await;
         let (error, is_final) = match answer {
@@ -146,8 +146,8 @@ pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
                 return Request::token(&answer.body).context(answer.source);
             }
             Ok(answer) => {
-                let is_final = FINAL_STATUSES.contains(&answer.status.as_u16());
-                (anyhow!("{}: {}", answer.source, refusal(&answer)), is_final)
+                let is_final = NON_RETRIABLE_STATUSES.contains(&answer.status.as_u16());
+                (anyhow!("{}: {}", answer.source, describe_refusal(&answer)), is_final)
             }
             Err(error) => (error.into(), false),
         };
@@ -158,7 +158,7 @@ pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
 }
 
 /// Describes a response without a token. `error` is a fixed code (RFC 6749, section 5.2).
-fn refusal(answer: &Answer) -> String {
+fn describe_refusal(answer: &Answer) -> String {
     let status = answer.status;
     let body: Option<Value> = serde_json::from_slice(&answer.body).ok();
     let error = body.as_ref().and_then(|body| body.get("error")?.as_str());
@@ -171,12 +171,12 @@ fn refusal(answer: &Answer) -> String {
     }
 }
 
-fn text(bytes: Vec<u8>) -> String {
+fn lossy_utf8(bytes: Vec<u8>) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
 /// A random number from 0 to 1.
-fn chance() -> f64 {
+fn random_fraction() -> f64 {
     // The first bits of a random uuid are random.
     f64::from(Uuid::new_v4().as_fields().0) / f64::from(u32::MAX)
 }

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use kraftd_core::types::quote;
 
 use super::host;
-use super::words::{Cause, Rejection};
+use super::words::{RejectionCause, Rejection};
 use crate::pki::{Certificate, GeneralName, is_host_name};
 
 /// Limits the work for one certificate: the number of its names times that of the constraints.
@@ -34,7 +34,7 @@ pub(super) fn check(
     }
 
     for (at, certificate) in below.iter().enumerate() {
-        if at > 0 && !is_ignored_by_java && contradicts(permitted, certificate) {
+        if at > 0 && !is_ignored_by_java && has_disjoint_constraints(permitted, certificate) {
             let why = "permits only names of a type that a CA above it does not (name constraints)";
             return Err(Rejection::from(why.to_owned()).at(at, certificate));
         }
@@ -42,23 +42,23 @@ pub(super) fn check(
             continue;
         }
 
-        let mut names = own_names(certificate);
+        let mut names = constrained_names(certificate);
         if !is_anchor {
-            names.extend(implied_name(certificate));
+            names.extend(name_from_cn(certificate));
         }
         if let (0, Some(host)) = (at, host) {
-            names.extend(host::matching(certificate, host));
+            names.extend(host::matching_names(certificate, host));
         }
 
         if names.len() * (permitted.len() + excluded.len()) > COMPARISONS_MAX {
             let why = "has too many names for the name constraints of its CA";
             return Err(Rejection::from(why.to_owned()).at(at, certificate));
         }
-        if let Some(name) = names.iter().find(|name| !fits(name, permitted, excluded)) {
+        if let Some(name) = names.iter().find(|name| !is_name_allowed(name, permitted, excluded)) {
             let name = quote(&name.to_string());
             let authority = quote(&authority.subject.to_string());
             let rejection = Rejection {
-                cause: Cause::Other,
+                cause: RejectionCause::Other,
                 is_stricter: is_ignored_by_java || name.contains(['*', '_']),
                 why: format!(
                     "has the name {name}, which the CA \"{authority}\" must not sign (name \
@@ -73,7 +73,7 @@ pub(super) fn check(
 
 /// Whether a lower CA and the `permitted` names above it leave no name of some type. Java then
 /// rejects the path, even for a peer without a name of that type.
-fn contradicts(permitted: &[GeneralName<'_>], lower: &Certificate<'_>) -> bool {
+fn has_disjoint_constraints(permitted: &[GeneralName<'_>], lower: &Certificate<'_>) -> bool {
     let Some([own, excluded]) = &lower.extensions.constraints else {
         return false;
     };
@@ -103,7 +103,7 @@ fn contradicts(permitted: &[GeneralName<'_>], lower: &Certificate<'_>) -> bool {
 fn includes(wide: &GeneralName<'_>, narrow: &GeneralName<'_>) -> bool {
     use GeneralName as N;
     match (wide, narrow) {
-        (N::Uri(wide), N::Uri(narrow)) => has_host(wide, narrow),
+        (N::Uri(wide), N::Uri(narrow)) => covers_host(wide, narrow),
         (_, N::Address(network)) => {
             let first = N::Address(network[..network.len() / 2].to_vec());
             contains(wide, &first) == Some(true)
@@ -118,7 +118,7 @@ fn is_empty(base: &GeneralName<'_>) -> bool {
 }
 
 /// The names in subjectAltName; none if one of them is invalid, because Java then ignores all.
-fn alternative<'a>(certificate: &'a Certificate<'_>) -> &'a [GeneralName<'a>] {
+fn valid_alt_names<'a>(certificate: &'a Certificate<'_>) -> &'a [GeneralName<'a>] {
     let names = &certificate.extensions.names;
     if names.iter().all(GeneralName::is_valid_name) {
         names
@@ -129,10 +129,10 @@ fn alternative<'a>(certificate: &'a Certificate<'_>) -> &'a [GeneralName<'a>] {
 
 /// The names to which constraints apply: the subject, the names in subjectAltName and, without a
 /// valid subjectAltName, the mail addresses in the subject.
-fn own_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
+fn constrained_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
     let subject = &certificate.subject;
     let mut names = certificate.extensions.names.clone();
-    if alternative(certificate).is_empty() {
+    if valid_alt_names(certificate).is_empty() {
         names.extend(subject.mail_addresses().map(GeneralName::Mail));
     }
     if !subject.is_empty() {
@@ -143,21 +143,21 @@ fn own_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
 
 /// The name for which the CN stands. As in Java, the CN is a host or an address if it looks like
 /// one and subjectAltName has no name of that type.
-fn implied_name<'a>(certificate: &'a Certificate<'_>) -> Option<GeneralName<'a>> {
+fn name_from_cn<'a>(certificate: &'a Certificate<'_>) -> Option<GeneralName<'a>> {
     let common = certificate.subject.common_name()?;
-    let name = match address(common) {
+    let name = match parse_java_address(common) {
         Some(address) => GeneralName::of_address(address),
         None if is_host_name(&common.replace('*', "a")) => GeneralName::Host(common),
         None => return None,
     };
-    let mut others = alternative(certificate).iter();
+    let mut others = valid_alt_names(certificate).iter();
     let is_implied = others.all(|other| discriminant(other) != discriminant(&name));
     is_implied.then_some(name)
 }
 
 /// Parses an IP address. For Java, fewer than four decimal numbers are an address too: the last
 /// number fills the remaining bytes.
-fn address(text: &str) -> Option<IpAddr> {
+fn parse_java_address(text: &str) -> Option<IpAddr> {
     let short = || {
         let number = |part: &str| {
             if part.starts_with('+') {
@@ -182,7 +182,7 @@ fn address(text: &str) -> Option<IpAddr> {
 
 /// Whether the constraints of one CA allow `name`. Only constraints of the name's type apply. A
 /// name that cannot be compared with one of them is not permitted by it, but is excluded by it.
-fn fits(
+fn is_name_allowed(
     name: &GeneralName<'_>,
     permitted: &[GeneralName<'_>],
     excluded: &[GeneralName<'_>],
@@ -194,7 +194,7 @@ fn fits(
 
     let is_excluded = excluded.iter().filter(applies).any(|base| {
         let is_covered = match (name, base) {
-            (GeneralName::Host(name), GeneralName::Host(base)) => host::reaches(name, base),
+            (GeneralName::Host(name), GeneralName::Host(base)) => host::overlaps_domain(name, base),
             // Java also compares other forms of a letter, such as those of full width.
             (GeneralName::Directory(name), GeneralName::Directory(base)) => {
                 let mut parts = name.canonical.iter().zip(&base.canonical);
@@ -215,10 +215,10 @@ fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
         _ if is_empty(base) => true,
         _ if is_empty(name) || !name.is_valid_name() => return None,
         (N::Host(base), N::Host(name)) => {
-            has_host(base, name) || has_host(&format!(".{base}"), name)
+            covers_host(base, name) || covers_host(&format!(".{base}"), name)
         }
         (N::Mail(base), N::Mail(name)) if base.contains('@') => base.eq_ignore_ascii_case(name),
-        (N::Mail(base), N::Mail(name)) => has_host(base, name.rsplit('@').next()?),
+        (N::Mail(base), N::Mail(name)) => covers_host(base, name.rsplit('@').next()?),
         (N::Uri(base), N::Uri(name)) => {
             let authority = name.split_once("://")?.1.split(['/', '?', '#']).next()?;
             let (_user, host) = authority.split_once('@').unwrap_or(("", authority));
@@ -231,7 +231,7 @@ fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
                 && last.starts_with(|first: char| first.is_ascii_alphabetic())
                 && !port.starts_with('+')
                 && port.parse::<u16>().is_ok();
-            is_plain.then(|| has_host(base, host))?
+            is_plain.then(|| covers_host(base, host))?
         }
         (N::Address(base), N::Address(address)) => {
             let (network, mask) = base.split_at(base.len() / 2);
@@ -251,7 +251,7 @@ fn contains(base: &GeneralName<'_>, name: &GeneralName<'_>) -> Option<bool> {
 
 /// Whether `base` covers `host`. `base` is one host or, with a leading dot, all hosts below a
 /// domain.
-fn has_host(base: &str, host: &str) -> bool {
+fn covers_host(base: &str, host: &str) -> bool {
     let base = base.to_ascii_lowercase();
     let host = host.to_ascii_lowercase();
     host == base || (base.starts_with('.') && host.ends_with(&base))

@@ -5,7 +5,7 @@ use std::{fmt, io};
 use kraftd_core::types::quote;
 use thiserror::Error;
 
-use super::words::{self, Role};
+use super::words::{self, PeerRole};
 use crate::pki::CertificateError;
 use kraftd_config::Finding;
 
@@ -37,10 +37,10 @@ pub enum AcceptError {
     NotTls,
     #[error("The connection failed: {cause}")]
     Connection { cause: io::Error },
-    #[error("{}", words::handshake(.cause, Role::Client))]
+    #[error("{}", words::handshake_message(.cause, PeerRole::Client))]
     Handshake { cause: io::Error },
     /// The client has rejected this node's certificate, which `certificate` describes.
-    #[error("{}: {certificate}", words::handshake(.cause, Role::Client))]
+    #[error("{}: {certificate}", words::handshake_message(.cause, PeerRole::Client))]
     LocalCertificateRejected {
         cause: io::Error,
         certificate: String,

@@ -25,7 +25,7 @@ pub enum Urgency {
 
 /// Rows of an urgency, a number of days and a divisor n. The urgency begins that many days before
 /// the expiry, but not before the last nth of the lifetime.
-const LIMITS: [(Urgency, i64, i64); 4] = [
+const URGENCY_THRESHOLDS: [(Urgency, i64, i64); 4] = [
     (Urgency::Expired, 0, 1),
     (Urgency::Imminent, 1, 20),
     (Urgency::Overdue, 7, 10),
@@ -75,7 +75,7 @@ impl Expiry {
         })
     }
 
-    /// Whether the certificate deserves a finding.
+    /// Whether the certificate is so close to its expiry that its renewal is overdue.
     #[must_use]
     pub fn is_overdue(&self, now: Timestamp) -> bool {
         self.urgency(now) >= Urgency::Overdue
@@ -84,7 +84,7 @@ impl Expiry {
     #[must_use]
     pub fn urgency(&self, now: Timestamp) -> Urgency {
         let left_ms = self.end.0.saturating_sub(now.0);
-        let reached = LIMITS
+        let reached = URGENCY_THRESHOLDS
             .into_iter()
             .find(|(_, days, nth)| left_ms <= (days * DAY_MS).min(self.lifetime_ms / nth));
         reached.map_or(Urgency::None, |(urgency, ..)| urgency)

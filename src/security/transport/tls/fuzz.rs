@@ -3,12 +3,12 @@
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::load::Entry;
-use super::trust::Trust;
-use super::words::Role;
+use super::load::KeystoreEntry;
+use super::trust::Truststore;
+use super::words::PeerRole;
 use super::{host, principals};
 pub use crate::pki::fuzz::without_mac;
-use crate::pki::{self, Certificate, Naming};
+use crate::pki::{self, Certificate, SubjectFormat};
 
 const HOST: &str = "node1.kafka.test";
 
@@ -28,18 +28,18 @@ pub fn chain(bytes: &[u8], algorithms: WebPkiSupportedAlgorithms) -> bool {
     if let Ok(certificate) = Certificate::parse(own) {
         let _ = host::check(&certificate, HOST);
         let _ = host::check(&certificate, "127.0.0.1");
-        principals::difference(&certificate.subject, Naming::Jdk25);
+        principals::jdk_difference(&certificate.subject, SubjectFormat::Jdk25);
     }
-    let trust = Trust::new(std::slice::from_ref(trusted), algorithms, false);
-    let verdicts = [Role::Client, Role::Server]
-        .map(|role| trust.judge(own, others, UnixTime::now(), role, Some(HOST)));
+    let trust = Truststore::new(std::slice::from_ref(trusted), algorithms, false);
+    let verdicts = [PeerRole::Client, PeerRole::Server]
+        .map(|role| trust.validate_chain(own, others, UnixTime::now(), role, Some(HOST)));
     verdicts.iter().any(Result::is_ok)
 }
 
 /// Whether a JKS or PKCS12 store opens.
 #[must_use]
 pub fn store(bytes: &[u8], password: Option<&str>) -> bool {
-    pki::read_store(bytes, password, password).is_ok_and(|content| !Entry::all(&content).is_empty())
+    pki::read_store(bytes, password, password).is_ok_and(|content| !KeystoreEntry::all(&content).is_empty())
 }
 
 /// Whether a PEM text has a key or certificates.

@@ -8,13 +8,14 @@ use kraftd_core::types::{Host, quote};
 use crate::pki::{Certificate, GeneralName};
 
 /// The hosts and addresses that a certificate is for.
-pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
+pub(super) fn host_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>> {
     let alternative = &certificate.extensions.names;
     let is_pattern = |letter: char| letter.is_ascii_alphanumeric() || "-._*".contains(letter);
     let common = certificate.subject.common_name();
     let common = common.filter(|name| !name.is_empty() && name.chars().all(is_pattern));
 
-    // After an invalid name, Java compares only the CN. A host must then be in both places.
+    // If subjectAltName has an invalid name, Java ignores the extension and uses the CN. kraftd
+    // then accepts one of its DNS names only if it equals the CN.
     let is_valid = alternative.iter().all(GeneralName::is_valid_name);
     let usable = alternative.iter().filter(|name| match name {
         GeneralName::Host(host) => is_valid || common == Some(host),
@@ -32,10 +33,10 @@ pub(super) fn names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralName<'a>
 }
 
 /// The names that match a host. Name constraints apply to the same list.
-pub(super) fn matching<'a>(certificate: &'a Certificate<'_>, host: &str) -> Vec<GeneralName<'a>> {
+pub(super) fn matching_names<'a>(certificate: &'a Certificate<'_>, host: &str) -> Vec<GeneralName<'a>> {
     let host = host.strip_suffix('.').unwrap_or(host);
     let address = Host::new(host).address().map(GeneralName::of_address);
-    let mut names = names(certificate);
+    let mut names = host_names(certificate);
     names.retain(|name| match (name, &address) {
         (GeneralName::Address(own), Some(GeneralName::Address(wanted))) => own == wanted,
         (GeneralName::Host(pattern), None) => matches(pattern, host),
@@ -50,7 +51,7 @@ pub(super) struct HostMismatch {
     host: String,
     /// The certificate's addresses if `host` is an address, and otherwise its host names.
     names: Vec<String>,
-    /// A name for which Java ignores all of subjectAltName.
+    /// The first invalid name in subjectAltName, if any. Java then ignores the whole extension.
     invalid_name: Option<String>,
 }
 
@@ -66,12 +67,12 @@ impl fmt::Display for HostMismatch {
 }
 
 pub(super) fn check(certificate: &Certificate<'_>, host: &str) -> Result<(), HostMismatch> {
-    if !matching(certificate, host).is_empty() {
+    if !matching_names(certificate, host).is_empty() {
         return Ok(());
     }
 
     let is_address = Host::new(host).address().is_some();
-    let mut names = names(certificate);
+    let mut names = host_names(certificate);
     names.retain(|name| matches!(name, GeneralName::Address(_)) == is_address);
 
     let mut alternative = certificate.extensions.names.iter();
@@ -84,7 +85,7 @@ pub(super) fn check(certificate: &Certificate<'_>, host: &str) -> Result<(), Hos
 }
 
 /// Whether `pattern` matches `domain` or a host below it; with a leading dot, only one below it.
-pub(super) fn reaches(pattern: &str, domain: &str) -> bool {
+pub(super) fn overlaps_domain(pattern: &str, domain: &str) -> bool {
     let pattern = pattern.to_ascii_lowercase();
     let domain = domain.to_ascii_lowercase();
     let mut patterns = pattern.rsplit('.');

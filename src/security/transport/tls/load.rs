@@ -10,34 +10,35 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, ServerConfig};
 
 use super::expiry::Urgency;
-use super::own::{OwnKey, OwnKeys};
-use super::principals::{self, CHECK_ACLS, Principals};
+use super::own::{LocalKey, LocalKeys};
+use super::principals::{self, CHECK_ACLS_FIX, PrincipalMapper};
 use super::rules::Rules;
-use super::settings::{ClientAuth, Settings, Source, Usage};
-use super::trust::Trust;
-use super::verify::{Clients, Servers};
+use super::settings::{ClientAuth, SslConfigs, KeystoreSource, TlsUsage};
+use super::trust::Truststore;
+use super::verify::{ClientVerifier, ServerVerifier};
 use super::{outdated, signature, sources, words};
-use crate::pki::{Certificate, Naming, StoreContent};
+use crate::pki::{Certificate, SubjectFormat, StoreContent};
 use crate::transport::wall_clock;
 use kraftd_config::report::{Problem, Report};
 use kraftd_config::{Finding, Scope, SecurityProtocol, Severity, jvm};
 
-/// The data for handshakes, built from one state of the configs and files.
-pub(super) struct Loaded {
+/// Everything that TLS handshakes need, built from the `ssl.*` configs, the keystore and the
+/// truststore. A reload replaces it as a whole.
+pub(super) struct TlsContext {
     pub(super) server: Arc<ServerConfig>,
     /// The config of outgoing connections, without the keys, which each connection adds.
     pub(super) client: ClientConfig,
-    pub(super) keys: Arc<OwnKeys>,
+    pub(super) keys: Arc<LocalKeys>,
     /// The mapping from certificates to principals; `None` if principals come from SASL.
-    pub(super) principals: Option<Principals>,
+    pub(super) principals: Option<PrincipalMapper>,
     /// All entries of the keystore.
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<KeystoreEntry>,
     pub(super) has_trust_store: bool,
-    pub(super) trust: Arc<Trust>,
+    pub(super) trust: Arc<Truststore>,
     pub(super) checks_clients: bool,
     pub(super) requires_certificate: bool,
     pub(super) checks_host: bool,
-    /// The config that has the keys, for findings.
+    /// The config that supplies the private keys, which findings about them name.
     pub(super) keys_setting: &'static str,
 }
 
@@ -45,30 +46,31 @@ pub(super) struct Loaded {
 ///
 /// # Errors
 /// All findings, if one of them is an error.
-pub(super) fn load(scope: &Scope, usage: Usage) -> Result<(Loaded, Vec<Finding>), Vec<Finding>> {
+pub(super) fn load(scope: &Scope, usage: TlsUsage) -> Result<(TlsContext, Vec<Finding>), Vec<Finding>> {
     let mut report = Report::new(scope);
     let loaded = build(&mut report, usage);
     report.finish(loaded)
 }
 
-fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
+fn build(report: &mut Report<'_>, usage: TlsUsage) -> Option<TlsContext> {
     let rules = report.scope.text("ssl.principal.mapping.rules");
     let rules = report.take(Rules::parse(&rules.unwrap_or_default()));
-    let settings = Settings::read(report, usage)?;
+    let settings = SslConfigs::read(report, usage)?;
     let keys = match &settings.keys {
-        Some(source) => own_keys(report, &settings, source),
-        None => Some((OwnKeys(Vec::new()), Vec::new())),
+        Some(source) => read_local_keys(report, &settings, source),
+        None => Some((LocalKeys(Vec::new()), Vec::new())),
     };
-    let trust = trust(report, &settings, usage);
+    let trust = read_truststore(report, &settings, usage);
 
-    // Each part has reported its problems before the first failure ends the build.
+    // Fail only now, so that one run reports the errors of the keystore, the truststore and the
+    // mapping rules together.
     let (keys, entries) = keys?;
     let trust = Arc::new(trust?);
     let rules = rules?;
 
     let certificates = keys.0.iter().filter_map(|key| key.certified.cert.first());
-    let at = keys_setting(settings.keys.as_ref());
-    warn_of_subjects(report, at, certificates, naming(&settings, usage));
+    let at = key_source_config(settings.keys.as_ref());
+    warn_of_jdk_differences(report, at, certificates, subject_format(&settings, usage));
     let keys = Arc::new(keys);
 
     let versions = &settings.versions;
@@ -87,7 +89,7 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
 
     let verifier = match settings.client_auth {
         ClientAuth::None => WebPkiClientVerifier::no_client_auth(),
-        wanted => Arc::new(Clients {
+        wanted => Arc::new(ClientVerifier {
             trust: Arc::clone(&trust),
             is_required: wanted == ClientAuth::Required,
         }),
@@ -101,19 +103,19 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
 
     let mut client = client
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Servers {
+        .with_custom_certificate_verifier(Arc::new(ServerVerifier {
             trust: Arc::clone(&trust),
             checks_host: settings.checks_host,
         }))
         .with_no_client_auth();
     client.resumption = Resumption::disabled();
 
-    let principals = Principals::new(rules, settings.naming);
-    Some(Loaded {
+    let principals = PrincipalMapper::new(rules, settings.naming);
+    Some(TlsContext {
         server: Arc::new(server),
         client,
         keys,
-        principals: (usage != Usage::Listener(SecurityProtocol::SaslSsl)).then_some(principals),
+        principals: (usage != TlsUsage::Listener(SecurityProtocol::SaslSsl)).then_some(principals),
         entries,
         has_trust_store: settings.trust.is_some(),
         trust,
@@ -124,22 +126,22 @@ fn build(report: &mut Report<'_>, usage: Usage) -> Option<Loaded> {
     })
 }
 
-const fn keys_setting(source: Option<&Source>) -> &'static str {
+const fn key_source_config(source: Option<&KeystoreSource>) -> &'static str {
     match source {
-        Some(Source::PemText { .. }) => "ssl.keystore.key",
+        Some(KeystoreSource::PemText { .. }) => "ssl.keystore.key",
         _ => "ssl.keystore.location",
     }
 }
 
-/// The keys to use, the first of each type, and all entries of the store.
-fn own_keys(
+/// Reads the keystore. Returns the first usable key of each type, and all entries of the keystore.
+fn read_local_keys(
     report: &mut Report<'_>,
-    settings: &Settings,
-    source: &Source,
-) -> Option<(OwnKeys, Vec<Entry>)> {
+    settings: &SslConfigs,
+    source: &KeystoreSource,
+) -> Option<(LocalKeys, Vec<KeystoreEntry>)> {
     let content = sources::read_keys(source, settings.key_password.as_ref());
     let content = report.take(content)?;
-    let at = keys_setting(Some(source));
+    let at = key_source_config(Some(source));
     if content.keys.is_empty() {
         let rule = "is a keystore without a private key";
         let fix = "use the keystore that contains the private key, not the truststore";
@@ -147,12 +149,12 @@ fn own_keys(
         return None;
     }
 
-    let entries = Entry::all(&content);
-    let mut keys: Vec<OwnKey> = Vec::new();
+    let entries = KeystoreEntry::all(&content);
+    let mut keys: Vec<LocalKey> = Vec::new();
     let mut unused = Vec::new();
     for entry in content.keys {
         let alias = quote(&entry.alias);
-        match OwnKey::new(entry, &settings.provider) {
+        match LocalKey::new(entry, &settings.provider) {
             Ok(key) => match keys
                 .iter()
                 .find(|known| known.algorithm() == key.algorithm())
@@ -179,13 +181,13 @@ fn own_keys(
 
     warn_of_dates(report, at, &keys);
     warn_of_outdated(report, at, &keys, settings.checks_host);
-    warn_of_readers(report, at, source);
-    (!keys.is_empty()).then_some((OwnKeys(keys), entries))
+    warn_of_world_readable(report, at, source);
+    (!keys.is_empty()).then_some((LocalKeys(keys), entries))
 }
 
 /// Warns if every user can read the file with the private key. Passwords protect keystores weakly,
 /// and PEM keys often not at all.
-fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
+fn warn_of_world_readable(report: &mut Report<'_>, at: &'static str, source: &KeystoreSource) {
     const OTHERS_READ: u32 = 0o004;
     let mode = source.path().and_then(|path| std::fs::metadata(path).ok());
     if mode.is_some_and(|file| file.mode() & OTHERS_READ != 0) {
@@ -196,24 +198,24 @@ fn warn_of_readers(report: &mut Report<'_>, at: &'static str, source: &Source) {
 }
 
 /// Warns of certificates that Java accepts and current TLS libraries do not.
-fn warn_of_outdated(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey], checks_host: bool) {
+fn warn_of_outdated(report: &mut Report<'_>, at: &'static str, keys: &[LocalKey], checks_host: bool) {
     for key in keys {
         if let Some(certificate) = key.certificate()
             && let Some(why) = outdated::reason(&certificate, checks_host)
         {
-            report.add(Problem::warning(at, key.rule(why), outdated::RENEW));
+            report.add(Problem::warning(at, key.rule(why), outdated::RENEW_FIX));
         }
     }
 }
 
 /// Warns of keystore certificates that have expired, expire soon, or are not valid yet.
-fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
+fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[LocalKey]) {
     for key in keys {
         let when = match key.expiry().urgency(wall_clock()) {
-            Urgency::Expired => format!("expired on {}", words::date(key.ends)),
+            Urgency::Expired => format!("expired on {}", words::format_date(key.ends)),
             Urgency::None if key.starts <= UnixTime::now() => continue,
-            Urgency::None => format!("is not valid before {}", words::date(key.starts)),
-            _ => format!("expires on {}", words::date(key.ends)),
+            Urgency::None => format!("is not valid before {}", words::format_date(key.starts)),
+            _ => format!("expires on {}", words::format_date(key.ends)),
         };
         let fix = "renew the certificate";
         report.add(Problem::warning(at, key.rule(&when), fix));
@@ -222,7 +224,7 @@ fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[OwnKey]) {
 
 /// Reads the trusted certificates: from the configured truststore, or else from that of the JVM
 /// options, or else the public CAs of the system.
-fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<Trust> {
+fn read_truststore(report: &mut Report<'_>, settings: &SslConfigs, usage: TlsUsage) -> Option<Truststore> {
     let algorithms = settings.provider.signature_verification_algorithms;
     let mut warnings = Vec::from_iter(sources::check_revocation(jvm::options()));
     let configured = match &settings.trust {
@@ -243,15 +245,15 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
         report.add(Problem::warning("ssl.truststore.location", rule, fix));
     }
 
-    let trust = Trust::new(&certificates, algorithms, settings.is_strict);
+    let trust = Truststore::new(&certificates, algorithms, settings.is_strict);
     let at = match &settings.trust {
-        Some(Source::PemText { .. }) => "ssl.truststore.certificates",
+        Some(KeystoreSource::PemText { .. }) => "ssl.truststore.certificates",
         _ => "ssl.truststore.location",
     };
     if !is_public {
-        warn_of_keys(report, at, &certificates);
+        warn_of_unusable_keys(report, at, &certificates);
         warn_of_unreadable(report, at, &certificates);
-        warn_of_subjects(report, at, certificates.iter(), naming(settings, usage));
+        warn_of_jdk_differences(report, at, certificates.iter(), subject_format(settings, usage));
     }
 
     let has_too_many_subjects = trust.subjects().is_empty() && !trust.is_empty();
@@ -266,16 +268,16 @@ fn trust(report: &mut Report<'_>, settings: &Settings, usage: Usage) -> Option<T
     }
 
     if trust.is_empty() {
-        let fix = sources::IMPORT;
+        let fix = sources::IMPORT_CA_FIX;
         report.add(match &settings.trust {
             None => {
                 let rule = "is not set, and this system has no list of public CAs";
                 match usage {
-                    Usage::Listener(_) => Problem::warning(at, rule, fix),
-                    Usage::Client => Problem::dead(at, rule, fix),
+                    TlsUsage::Listener(_) => Problem::warning(at, rule, fix),
+                    TlsUsage::Client => Problem::dead(at, rule, fix),
                 }
             }
-            Some(Source::Store { .. }) => Problem::dead(at, sources::NOTHING_TRUSTED, fix),
+            Some(KeystoreSource::Store { .. }) => Problem::dead(at, sources::EMPTY_TRUSTSTORE_RULE, fix),
             Some(_) => Problem::dead(at, "has no certificate that can be read", fix),
         });
     }
@@ -295,37 +297,37 @@ fn warn_of_unreadable(report: &mut Report<'_>, at: &'static str, trusted: &[Cert
 }
 
 /// How subjects are written in principals; `None` if no certificate becomes a principal.
-fn naming(settings: &Settings, usage: Usage) -> Option<Naming> {
-    let is_ssl = usage == Usage::Listener(SecurityProtocol::Ssl);
+fn subject_format(settings: &SslConfigs, usage: TlsUsage) -> Option<SubjectFormat> {
+    let is_ssl = usage == TlsUsage::Listener(SecurityProtocol::Ssl);
     (is_ssl && settings.client_auth != ClientAuth::None).then_some(settings.naming)
 }
 
 /// Warns of subjects whose text depends on the JDK. The subjects of CAs count too, because a CA
 /// tends to write those of its clients in the same way.
-fn warn_of_subjects<'a>(
+fn warn_of_jdk_differences<'a>(
     report: &mut Report<'_>,
     at: &'static str,
     certificates: impl Iterator<Item = &'a CertificateDer<'a>>,
-    naming: Option<Naming>,
+    naming: Option<SubjectFormat>,
 ) {
     let mut differences = certificates.filter_map(|der| {
         let naming = naming?;
-        principals::difference(&Certificate::parse(der).ok()?.subject, naming)
+        principals::jdk_difference(&Certificate::parse(der).ok()?.subject, naming)
     });
     if let Some(first) = differences.next() {
         let count = differences.count() + 1;
         let rule = format!("has a certificate with {first} (such certificates: {count})");
-        let fix = format!("for each client with such a subject, {CHECK_ACLS}");
+        let fix = format!("for each client with such a subject, {CHECK_ACLS_FIX}");
         report.add(Problem::warning(at, rule, fix));
     }
 }
 
 /// Warns of trusted certificates whose keys kraftd cannot use. Java accepts more keys, and the
 /// peers that depend on them are unknown before they connect.
-fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
+fn warn_of_unusable_keys(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
     let mut unusable = trusted.iter().filter_map(|der| {
         let certificate = Certificate::parse(der).ok()?;
-        let key = signature::unusable(&certificate.key, false)?;
+        let key = signature::unsupported_key(&certificate.key, false)?;
         Some((quote(&certificate.subject.to_string()), key))
     });
     if let Some((subject, key)) = unusable.next() {
@@ -342,14 +344,14 @@ fn warn_of_keys(report: &mut Report<'_>, at: &'static str, trusted: &[Certificat
 
 /// The names in one certificate of a keystore: that of a private key, or a trusted one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entry {
+pub(super) struct KeystoreEntry {
     alias: String,
     pub(super) subject: String,
     /// The names in subjectAltName.
     pub(super) alternative: Vec<String>,
 }
 
-impl Entry {
+impl KeystoreEntry {
     /// All entries of a store, sorted by alias.
     pub(super) fn all(content: &StoreContent) -> Vec<Self> {
         let keys = content.keys.iter();

@@ -31,14 +31,14 @@ use arc_swap::ArcSwap;
 pub use error::{AcceptError, TlsConfigError};
 pub use expiry::{Expiry, Urgency};
 use kraftd_core::types::{Host, Principal};
-use load::Loaded;
-use reload::Watch;
+use load::TlsContext;
+use reload::ReloadWatcher;
 use rustls::pki_types::{InvalidDnsNameError, ServerName, UnixTime};
 pub use self_test::SelfTest;
-use settings::Usage;
+use settings::TlsUsage;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
-use words::Role;
+use words::PeerRole;
 
 use super::aside;
 use super::connect_error::{ConnectError, TlsFailure};
@@ -49,16 +49,16 @@ use kraftd_config::{Finding, Scope, SecurityProtocol};
 /// The TLS of one listener. Cheap to clone; a reload applies to all clones.
 #[derive(Clone)]
 pub struct Tls {
-    shared: Arc<Shared>,
+    shared: Arc<SharedTls>,
 }
 
-struct Shared {
-    loaded: ArcSwap<Loaded>,
-    watch: Watch,
+struct SharedTls {
+    loaded: ArcSwap<TlsContext>,
+    watch: ReloadWatcher,
 }
 
 /// The first byte of each TLS connection: a record of the type "handshake".
-const HANDSHAKE: u8 = 0x16;
+const HANDSHAKE_RECORD_TYPE: u8 = 0x16;
 
 /// The name or IP address for which the server at `host` must have a certificate.
 pub fn server_name(host: &str) -> Result<ServerName<'static>, InvalidDnsNameError> {
@@ -92,7 +92,7 @@ impl Tls {
         protocol: SecurityProtocol,
         self_test: Option<SelfTest>,
     ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
-        Self::new(scope, Usage::Listener(protocol), self_test)
+        Self::new(scope, TlsUsage::Listener(protocol), self_test)
     }
 
     /// TLS for outgoing connections only, such as those to an identity provider. A key store is
@@ -101,17 +101,17 @@ impl Tls {
     /// # Errors
     /// The findings, which name the config to correct.
     pub fn client(scope: &Scope) -> Result<Self, TlsConfigError> {
-        let client = Self::new(scope, Usage::Client, None);
+        let client = Self::new(scope, TlsUsage::Client, None);
         let (client, _) = client.map_err(|findings| TlsConfigError { findings })?;
         Ok(client)
     }
 
     fn new(
         scope: &Scope,
-        usage: Usage,
+        usage: TlsUsage,
         self_test: Option<SelfTest>,
     ) -> Result<(Self, Vec<Finding>), Vec<Finding>> {
-        let watch = Watch::new(scope, usage, self_test.clone());
+        let watch = ReloadWatcher::new(scope, usage, self_test.clone());
         let (loaded, found) = load::load(scope, usage)?;
 
         let mut report = Report { scope, found };
@@ -121,7 +121,7 @@ impl Tls {
         }
 
         let loaded = ArcSwap::from_pointee(loaded);
-        let shared = Arc::new(Shared { loaded, watch });
+        let shared = Arc::new(SharedTls { loaded, watch });
         Ok((Self { shared }, report.found))
     }
 
@@ -139,7 +139,7 @@ impl Tls {
     }
 
     fn reload_at(&self, scope: &Scope, now: UnixTime) -> Result<bool, TlsConfigError> {
-        let Shared { loaded, watch } = &*self.shared;
+        let SharedTls { loaded, watch } = &*self.shared;
         let Some(new) = watch.load(scope, &loaded.load(), now)? else {
             return Ok(false);
         };
@@ -157,7 +157,7 @@ impl Tls {
         let mut first = [0];
         match tcp.peek(&mut first).await {
             Ok(0) => return Err(AcceptError::Closed),
-            Ok(_) if first[0] == HANDSHAKE => {}
+            Ok(_) if first[0] == HANDSHAKE_RECORD_TYPE => {}
             // Sends no alert: a Java client without TLS would read it as the length of a response.
             Ok(_) => return Err(AcceptError::NotTls),
             Err(cause) => return Err(AcceptError::Connection { cause }),
@@ -167,12 +167,12 @@ impl Tls {
     }
 
     async fn accept_with(
-        loaded: Arc<Loaded>,
+        loaded: Arc<TlsContext>,
         tcp: TcpStream,
     ) -> Result<(Stream, Principal), AcceptError> {
         let acceptor = TlsAcceptor::from(Arc::clone(&loaded.server));
         let stream = acceptor.accept(tcp).await;
-        let stream = stream.map_err(|cause| match loaded.keys.first_to_end() {
+        let stream = stream.map_err(|cause| match loaded.keys.first_to_expire() {
             // The client's alert gives no reason, but the names and dates usually show it.
             Some(key) if words::rejects_certificate(&cause) => {
                 let certificate = key.to_string();
@@ -184,7 +184,7 @@ impl Tls {
         let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let mut principal = Principal::default();
         if let (Some(principals), [own, ..]) = (&loaded.principals, certificates) {
-            principal.name = principals.of_client(own)?;
+            principal.name = principals.client_principal(own)?;
         }
         Ok((Stream::Accepted(Box::new(stream)), principal))
     }
@@ -196,7 +196,7 @@ impl Tls {
     pub async fn connect(&self, tcp: TcpStream, host: &str) -> io::Result<Stream> {
         let loaded = self.shared.loaded.load_full();
         let mut client = loaded.client.clone();
-        let offer = own::Offer::new(&loaded.keys);
+        let offer = own::ClientCertResolver::new(&loaded.keys);
         client.client_auth_cert_resolver = Arc::clone(&offer) as _;
 
         let name = server_name(host)
@@ -214,8 +214,8 @@ impl Tls {
                 let explained = match withheld {
                     Some(reason) if is_alert(&error) => ConnectError::certificate_withheld(reason),
                     _ => ConnectError {
-                        message: words::handshake(&error, Role::Server),
-                        failure: words::failure(&error),
+                        message: words::handshake_message(&error, PeerRole::Server),
+                        failure: words::classify_failure(&error),
                     },
                 };
                 Err(io::Error::new(error.kind(), explained))
@@ -233,7 +233,7 @@ impl Tls {
     pub fn failure(error: &io::Error) -> Option<TlsFailure> {
         match error.get_ref()?.downcast_ref::<ConnectError>() {
             Some(explained) => explained.failure,
-            None => words::failure(error),
+            None => words::classify_failure(error),
         }
     }
 
@@ -242,7 +242,7 @@ impl Tls {
     #[must_use]
     pub fn explain(error: &io::Error) -> Option<String> {
         let is_tls = error.get_ref()?.is::<rustls::Error>();
-        is_tls.then(|| words::handshake(error, Role::Server))
+        is_tls.then(|| words::handshake_message(error, PeerRole::Server))
     }
 
     /// Whether the listener refuses a client without a certificate.
@@ -260,7 +260,7 @@ impl Tls {
     pub fn describe_stores(&self) -> String {
         let loaded = self.shared.loaded.load();
         let truststore = format!("the truststore has {}", loaded.trust);
-        match loaded.keys.first_to_end() {
+        match loaded.keys.first_to_expire() {
             Some(key) => {
                 let issuer = kraftd_core::types::quote(&key.issuer);
                 format!("the keystore has {key}, issued by \"{issuer}\"; {truststore}")
@@ -273,7 +273,7 @@ impl Tls {
     #[must_use]
     pub fn expiry(&self) -> Option<Expiry> {
         let loaded = self.shared.loaded.load();
-        loaded.keys.first_to_end().map(own::OwnKey::expiry)
+        loaded.keys.first_to_expire().map(own::LocalKey::expiry)
     }
 }
 

@@ -9,13 +9,13 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
 
-use super::words::{Rejection, Role};
+use super::words::{Rejection, PeerRole};
 use crate::pki::{Certificate, Name};
 
 /// The most peers that get a warning about an outdated certificate.
-const PEERS_MAX: usize = 100;
+const WARNED_PEERS_MAX: usize = 100;
 
-pub(super) const RENEW: &str =
+pub(super) const RENEW_FIX: &str =
     "renew it: version 3, signed by a CA, with its hosts in subjectAltName";
 
 /// What is outdated about a certificate, as the end of a sentence about it.
@@ -38,14 +38,14 @@ pub(super) fn check_strictly<'a>(
     own: &CertificateDer<'_>,
     others: &[CertificateDer<'_>],
     now: UnixTime,
-    role: Role,
+    role: PeerRole,
     algorithms: WebPkiSupportedAlgorithms,
 ) -> Result<(), Rejection> {
     let anchors = trusted.filter_map(|der| anchor_from_trusted_cert(der).ok());
     let anchors: Vec<_> = anchors.collect();
     let usage = match role {
-        Role::Client => KeyUsage::client_auth(),
-        Role::Server => KeyUsage::server_auth(),
+        PeerRole::Client => KeyUsage::client_auth(),
+        PeerRole::Server => KeyUsage::server_auth(),
     };
     let verdict = EndEntityCert::try_from(own).and_then(|own| {
         let path = own.verify_for_usage(algorithms.all, &anchors, others, now, usage, None, None);
@@ -67,19 +67,22 @@ pub(super) fn check_strictly<'a>(
 
 /// The subjects of the peers that caused a warning.
 #[derive(Debug, Default)]
-pub(super) struct Warnings(Mutex<BTreeSet<String>>);
+pub(super) struct WarnedSubjects(Mutex<BTreeSet<String>>);
 
-impl Warnings {
-    /// Whether a peer with this subject is to cause a warning now.
+impl WarnedSubjects {
+    /// Records `subject`, and returns whether to warn: once per subject, for a limited number of
+    /// subjects.
     pub(super) fn is_first(&self, subject: &Name<'_>) -> bool {
         let mut warned = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        warned.len() < PEERS_MAX && warned.insert(quote(&subject.to_string()))
+        warned.len() < WARNED_PEERS_MAX && warned.insert(quote(&subject.to_string()))
     }
 
     pub(super) fn warn_once(&self, certificate: &Certificate<'_>, reason: &str) {
         if self.is_first(&certificate.subject) {
             let subject = quote(&certificate.subject.to_string());
-            tracing::warn!("Accepted the certificate \"{subject}\", although it {reason}; {RENEW}");
+            tracing::warn!(
+                "Accepted the certificate \"{subject}\", although it {reason}; {RENEW_FIX}"
+            );
         }
     }
 }

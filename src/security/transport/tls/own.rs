@@ -14,7 +14,7 @@ use super::expiry::Expiry;
 use super::{host, signature, words};
 use crate::pki::{Certificate, CertificateError, KeyEntry, Name, PublicKey};
 
-const USABLE: &str =
+const USABLE_KEY_TYPES: &str =
     "usable types are RSA from 2048 bits, EC on P-256, P-384 or P-521, and Ed25519";
 
 /// Why a key of the keystore is unusable. The message follows "the key".
@@ -24,11 +24,11 @@ pub(super) enum KeyEntryError {
     NoCertificate,
     #[error("has a certificate that {0}")]
     Certificate(CertificateError),
-    #[error("is {0} ({USABLE})")]
-    Unsupported(signature::Unsupported),
+    #[error("is {0} ({USABLE_KEY_TYPES})")]
+    Unsupported(signature::UnsupportedCrypto),
     #[error("is locked")]
     Locked,
-    #[error("is damaged or of another type ({USABLE})")]
+    #[error("is damaged or of another type ({USABLE_KEY_TYPES})")]
     InvalidPrivateKey,
     #[error("has no public key")]
     NoPublicKey,
@@ -40,11 +40,11 @@ pub(super) enum KeyEntryError {
 
 /// The keys that are used, one of each type.
 #[derive(Debug)]
-pub(super) struct OwnKeys(pub(super) Vec<OwnKey>);
+pub(super) struct LocalKeys(pub(super) Vec<LocalKey>);
 
 /// One key with its certificates.
 #[derive(Debug)]
-pub(super) struct OwnKey {
+pub(super) struct LocalKey {
     pub(super) alias: String,
     pub(super) certified: Arc<CertifiedKey>,
     pub(super) subject: String,
@@ -57,14 +57,14 @@ pub(super) struct OwnKey {
     issuers: Vec<Vec<String>>,
 }
 
-impl OwnKey {
+impl LocalKey {
     pub(super) fn new(
         entry: KeyEntry,
         provider: &rustls::crypto::CryptoProvider,
     ) -> Result<Self, KeyEntryError> {
         let first = entry.chain.first().ok_or(KeyEntryError::NoCertificate)?;
         let certificate = Certificate::parse(first).map_err(KeyEntryError::Certificate)?;
-        if let Some(key) = signature::unusable(&certificate.key, true) {
+        if let Some(key) = signature::unsupported_key(&certificate.key, true) {
             return Err(KeyEntryError::Unsupported(key));
         }
 
@@ -122,22 +122,22 @@ impl OwnKey {
 
 /// Shows the subject, the names and the expiry date in the log, because a peer may reject the
 /// certificate for them.
-impl fmt::Display for OwnKey {
+impl fmt::Display for LocalKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = quote(&self.subject);
-        let ends = words::date(self.ends);
+        let ends = words::format_date(self.ends);
         let certificate = self.certificate();
-        let names = certificate.iter().flat_map(host::names);
+        let names = certificate.iter().flat_map(host::host_names);
         let names = quote(&Vec::from_iter(names.map(|name| name.to_string())).join(", "));
         write!(f, "\"{subject}\" for {names}, valid until {ends}")
     }
 }
 
-impl OwnKeys {
+impl LocalKeys {
     fn find(
         &self,
         schemes: &[SignatureScheme],
-        fits: impl Fn(&OwnKey) -> bool,
+        fits: impl Fn(&LocalKey) -> bool,
     ) -> Option<Arc<CertifiedKey>> {
         let mut keys = self.0.iter();
         let key = keys.find(|key| fits(key) && key.certified.key.choose_scheme(schemes).is_some());
@@ -145,12 +145,12 @@ impl OwnKeys {
     }
 
     /// The key whose certificate expires first.
-    pub(super) fn first_to_end(&self) -> Option<&OwnKey> {
+    pub(super) fn first_to_expire(&self) -> Option<&LocalKey> {
         self.0.iter().min_by_key(|key| key.ends.as_secs())
     }
 }
 
-impl ResolvesServerCert for OwnKeys {
+impl ResolvesServerCert for LocalKeys {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         self.find(hello.signature_schemes(), |_| true)
     }
@@ -158,14 +158,14 @@ impl ResolvesServerCert for OwnKeys {
 
 /// The selection of the client certificate for one connection.
 #[derive(Debug)]
-pub(super) struct Offer {
-    pub(super) keys: Arc<OwnKeys>,
+pub(super) struct ClientCertResolver {
+    pub(super) keys: Arc<LocalKeys>,
     /// Why the server got no certificate although there is one.
     pub(super) withheld: OnceLock<String>,
 }
 
-impl Offer {
-    pub(super) fn new(keys: &Arc<OwnKeys>) -> Arc<Self> {
+impl ClientCertResolver {
+    pub(super) fn new(keys: &Arc<LocalKeys>) -> Arc<Self> {
         Arc::new(Self {
             keys: Arc::clone(keys),
             withheld: OnceLock::new(),
@@ -173,7 +173,7 @@ impl Offer {
     }
 }
 
-impl ResolvesClientCert for Offer {
+impl ResolvesClientCert for ClientCertResolver {
     /// Selects the client certificate. As in Java, there is none if the server names CAs and none
     /// of them has signed one.
     fn resolve(
@@ -184,7 +184,7 @@ impl ResolvesClientCert for Offer {
         let authorities = Vec::from_iter(authorities.iter().filter_map(|name| Name::parse(name)));
         let names: Vec<_> = authorities.iter().map(|name| &name.canonical).collect();
         let is_named = |issuer: &Vec<String>| names.contains(&issuer);
-        let fits = |key: &OwnKey| names.is_empty() || key.issuers.iter().any(is_named);
+        let fits = |key: &LocalKey| names.is_empty() || key.issuers.iter().any(is_named);
 
         if let Some(key) = self.keys.0.first()
             && !self.keys.0.iter().any(fits)

@@ -3,7 +3,7 @@
 
 use rustls::pki_types::UnixTime;
 
-use super::words::{self, Cause, Rejection, Role};
+use super::words::{self, RejectionCause, Rejection, PeerRole};
 use super::{constraints, policies};
 use crate::pki::Certificate;
 
@@ -16,7 +16,7 @@ const ANY_PURPOSE: &str = "2.5.29.37.0";
 /// Old purposes of Microsoft and Netscape that stand for serverAuth.
 const OLD_SERVER_AUTH: [&str; 2] = ["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
 
-const NO_CA: &str = "is not a CA with keyCertSign, so it must not sign certificates";
+const NOT_A_CA_REASON: &str = "is not a CA with keyCertSign, so it must not sign certificates";
 
 /// Checks the dates, critical extensions, issuers, name constraints and policies of a path, but not
 /// its anchor or its purpose. `host` is the host for which the peer's certificate must be valid.
@@ -46,7 +46,7 @@ pub(super) fn check_anchor(
     let rejected = |why: &str| Err(Rejection::from(why.to_owned()).at(path.len(), anchor));
     // Otherwise each peer whose own certificate is in the store could sign those of others.
     if anchor.version == 3 && !may_sign(anchor) {
-        return rejected(NO_CA);
+        return rejected(NOT_A_CA_REASON);
     }
     if path.last().is_some_and(|last| !last.names_issuer(anchor)) {
         return rejected("has a key id or serial number that differs from authorityKeyIdentifier");
@@ -55,7 +55,7 @@ pub(super) fn check_anchor(
 }
 
 /// Java's further rules for a path that it has to search, because the chain is out of order.
-pub(super) fn check_searched(
+pub(super) fn check_unordered_chain(
     path: &[&Certificate<'_>],
     anchor: &Certificate<'_>,
     now: UnixTime,
@@ -79,10 +79,10 @@ pub(super) fn check_searched(
 
 /// Checks that the key usages of the peer's certificate allow its `role`. Java ignores the purposes
 /// of CAs.
-pub(super) fn check_purpose(certificate: &Certificate<'_>, role: Role) -> Result<(), Rejection> {
+pub(super) fn check_purpose(certificate: &Certificate<'_>, role: PeerRole) -> Result<(), Rejection> {
     let (name, netscape_bit, purpose, others) = match role {
-        Role::Client => ("client", 0x80, "1.3.6.1.5.5.7.3.2", &[][..]),
-        Role::Server => ("server", 0x40, "1.3.6.1.5.5.7.3.1", &OLD_SERVER_AUTH[..]),
+        PeerRole::Client => ("client", 0x80, "1.3.6.1.5.5.7.3.2", &[][..]),
+        PeerRole::Server => ("server", 0x40, "1.3.6.1.5.5.7.3.1", &OLD_SERVER_AUTH[..]),
     };
     let fits = |id: &String| id == purpose || id == ANY_PURPOSE || others.contains(&id.as_str());
     let own = &certificate.extensions;
@@ -104,12 +104,12 @@ pub(super) fn check_purpose(certificate: &Certificate<'_>, role: Role) -> Result
 
 fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Rejection> {
     if now > certificate.ends {
-        let why = format!("expired on {}", words::date(certificate.ends));
-        return Err(Rejection::of(Cause::Expired, why));
+        let why = format!("expired on {}", words::format_date(certificate.ends));
+        return Err(Rejection::of(RejectionCause::Expired, why));
     }
     if now < certificate.starts {
-        let why = format!("is not valid before {}", words::date(certificate.starts));
-        return Err(Rejection::of(Cause::NotYetValid, why));
+        let why = format!("is not valid before {}", words::format_date(certificate.starts));
+        return Err(Rejection::of(RejectionCause::NotYetValid, why));
     }
     Ok(())
 }
@@ -135,7 +135,7 @@ fn check_issuer(
         return Ok(());
     };
     if !may_sign(certificate) {
-        return Err(NO_CA.to_owned().into());
+        return Err(NOT_A_CA_REASON.to_owned().into());
     }
 
     // Self-issued certificates do not count towards pathlen (RFC 5280, section 4.2.1.9).

@@ -7,7 +7,7 @@ use super::words::Rejection;
 use crate::pki::{Certificate, Extensions};
 
 /// The identifier of anyPolicy.
-const ANY: &str = "2.5.29.32.0";
+const ANY_POLICY: &str = "2.5.29.32.0";
 
 /// Why the policies of one certificate are invalid.
 #[derive(Debug, thiserror::Error)]
@@ -19,7 +19,7 @@ enum PolicyError {
 }
 
 /// The state of the policy check on the way from the anchor to the peer's certificate.
-struct State<'a> {
+struct PolicyState<'a> {
     /// The policies that are valid for the path so far.
     valid: HashSet<&'a str>,
     /// The numbers of certificates until a policy is required, until mappings are forbidden, and
@@ -31,8 +31,8 @@ struct State<'a> {
 
 /// Checks a path that begins with the peer's certificate.
 pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), Rejection> {
-    let mut state = State {
-        valid: HashSet::from([ANY]),
+    let mut state = PolicyState {
+        valid: HashSet::from([ANY_POLICY]),
         until_required: u32::MAX,
         until_no_mapping: u32::MAX,
         until_no_any: u32::MAX,
@@ -49,11 +49,11 @@ pub(super) fn check(path: &[&Certificate<'_>]) -> Result<(), Rejection> {
     Ok(())
 }
 
-impl<'a> State<'a> {
+impl<'a> PolicyState<'a> {
     fn add(&mut self, certificate: &'a Certificate<'_>, is_peer: bool) -> Result<(), PolicyError> {
         let counts = is_peer || !certificate.is_self_issued();
         let own = &certificate.extensions;
-        self.narrow(own, self.until_no_any > 0 || !counts)?;
+        self.intersect_policies(own, self.until_no_any > 0 || !counts)?;
         if !is_peer {
             self.map(&own.policy_mappings, self.until_no_mapping > 0)?;
         }
@@ -73,15 +73,15 @@ impl<'a> State<'a> {
     }
 
     /// Keeps the policies that the certificate has too.
-    fn narrow(&mut self, own: &'a Extensions<'_>, allows_any: bool) -> Result<(), PolicyError> {
+    fn intersect_policies(&mut self, own: &'a Extensions<'_>, allows_any: bool) -> Result<(), PolicyError> {
         let above = std::mem::take(&mut self.valid);
         if own.has_critical_qualifier && !above.is_empty() {
             return Err(PolicyError::CriticalQualifier);
         }
-        if allows_any && own.policies.iter().any(|id| id == ANY) {
+        if allows_any && own.policies.iter().any(|id| id == ANY_POLICY) {
             self.valid.extend(&above);
         }
-        let fits = |id: &&str| *id != ANY && (above.contains(id) || above.contains(ANY));
+        let fits = |id: &&str| *id != ANY_POLICY && (above.contains(id) || above.contains(ANY_POLICY));
         self.valid
             .extend(own.policies.iter().map(String::as_str).filter(fits));
         Ok(())
@@ -93,14 +93,14 @@ impl<'a> State<'a> {
             .iter()
             .map(|pair| pair.each_ref().map(String::as_str));
         for pair in pairs.clone() {
-            if pair.contains(&ANY) {
+            if pair.contains(&ANY_POLICY) {
                 return Err(PolicyError::AnyPolicyMapped);
             }
             self.valid.remove(pair[0]);
         }
 
         if may_map {
-            let mapped = pairs.filter(|[from, _]| above.contains(from) || above.contains(ANY));
+            let mapped = pairs.filter(|[from, _]| above.contains(from) || above.contains(ANY_POLICY));
             self.valid.extend(mapped.map(|[_, to]| to));
         }
         Ok(())

@@ -3,26 +3,26 @@
 use kraftd_core::types::quote;
 
 use super::error::AcceptError;
-use super::outdated::Warnings;
+use super::outdated::WarnedSubjects;
 use super::rules::Rules;
-use super::settings::NAMING;
-use crate::pki::{Certificate, Name, Naming};
+use super::settings::SUBJECT_FORMAT_CONFIG;
+use crate::pki::{Certificate, Name, SubjectFormat};
 
-pub(super) const CHECK_ACLS: &str =
+pub(super) const CHECK_ACLS_FIX: &str =
     "check that ACLs, super.users and mapping rules use the subject as kraftd writes it";
 
-pub(super) struct Principals {
+pub(super) struct PrincipalMapper {
     rules: Rules,
-    naming: Naming,
-    warnings: Warnings,
+    naming: SubjectFormat,
+    warnings: WarnedSubjects,
 }
 
-impl Principals {
-    pub(super) fn new(rules: Rules, naming: Naming) -> Self {
+impl PrincipalMapper {
+    pub(super) fn new(rules: Rules, naming: SubjectFormat) -> Self {
         Self {
             rules,
             naming,
-            warnings: Warnings::default(),
+            warnings: WarnedSubjects::default(),
         }
     }
 
@@ -32,16 +32,16 @@ impl Principals {
     }
 
     /// The name of the principal of a verified certificate.
-    pub(super) fn of_client(&self, certificate: &[u8]) -> Result<String, AcceptError> {
+    pub(super) fn client_principal(&self, certificate: &[u8]) -> Result<String, AcceptError> {
         let certificate = Certificate::parse(certificate);
         let subject = certificate
             .map_err(|cause| AcceptError::ClientCertificate { cause })?
             .subject;
 
-        if let Some(difference) = difference(&subject, self.naming)
+        if let Some(difference) = jdk_difference(&subject, self.naming)
             && self.warnings.is_first(&subject)
         {
-            tracing::warn!("A client's certificate has {difference}; {CHECK_ACLS}");
+            tracing::warn!("A client's certificate has {difference}; {CHECK_ACLS_FIX}");
         }
 
         self.map(&subject)
@@ -52,17 +52,17 @@ impl Principals {
 }
 
 /// Describes a subject whose text depends on the JDK.
-pub(super) fn difference(subject: &Name<'_>, naming: Naming) -> Option<String> {
+pub(super) fn jdk_difference(subject: &Name<'_>, naming: SubjectFormat) -> Option<String> {
     let (jdk, other_jdk, other) = match naming {
-        Naming::Jdk17 => (17, 25, Naming::Jdk25),
-        Naming::Jdk25 => (25, 17, Naming::Jdk17),
+        SubjectFormat::Jdk17 => (17, 25, SubjectFormat::Jdk25),
+        SubjectFormat::Jdk25 => (25, 17, SubjectFormat::Jdk17),
     };
     let used = subject.text(naming);
     let other = subject.text(other);
     (used != other).then(|| {
         format!(
             "a subject that is \"{}\" for kraftd and JDK {jdk}, but \"{}\" for JDK {other_jdk} and \
-             with {NAMING}=jdk{other_jdk}",
+             with {SUBJECT_FORMAT_CONFIG}=jdk{other_jdk}",
             quote(&used),
             quote(&other)
         )

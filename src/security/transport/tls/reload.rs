@@ -6,16 +6,16 @@ use std::sync::{Mutex, PoisonError};
 use rustls::pki_types::UnixTime;
 
 use super::error::TlsConfigError;
-use super::load::{Loaded, load};
+use super::load::{TlsContext, load};
 use super::self_test::SelfTest;
-use super::settings::Usage;
+use super::settings::TlsUsage;
 use super::{changes, words};
 use kraftd_config::report::{Problem, Report};
 use kraftd_config::{Scope, Secret};
 
 /// The configs that the Java controller can change at runtime. It stores changes of other configs
 /// without applying them.
-const KEYS: [&str; 10] = [
+const RELOADABLE_CONFIGS: [&str; 10] = [
     "ssl.keystore.type",
     "ssl.keystore.location",
     "ssl.keystore.password",
@@ -30,9 +30,9 @@ const KEYS: [&str; 10] = [
 
 /// Identifies one state of a file: device, inode, length, time of the last change, and permissions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Stamp([u64; 3], [i64; 2], [u32; 3]);
+struct FileStamp([u64; 3], [i64; 2], [u32; 3]);
 
-impl Stamp {
+impl FileStamp {
     /// Reads the stamp of a file; `None` if the file is missing or inaccessible.
     fn of(path: &str) -> Option<Self> {
         let file = std::fs::metadata(path).ok()?;
@@ -44,18 +44,19 @@ impl Stamp {
     }
 }
 
-/// One state of the configs and files.
+/// The values of the reloadable configs and the stamps of their files. A change in them triggers a
+/// reload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct State {
-    /// The values of [`KEYS`].
+struct ReloadInputs {
+    /// The values of [`RELOADABLE_CONFIGS`].
     texts: Vec<Option<Secret>>,
-    key_store: Option<Stamp>,
-    trust_store: Option<Stamp>,
+    key_store: Option<FileStamp>,
+    trust_store: Option<FileStamp>,
 }
 
-impl State {
+impl ReloadInputs {
     fn new(scope: &Scope, texts: Vec<Option<Secret>>) -> Self {
-        let stamp = |key| Stamp::of(&scope.set(key)?.0);
+        let stamp = |key| FileStamp::of(&scope.set(key)?.0);
         Self {
             texts,
             key_store: stamp("ssl.keystore.location"),
@@ -64,34 +65,34 @@ impl State {
     }
 }
 
-/// The state that was loaded or rejected last.
+/// The configs and file stamps of the last load, whether it succeeded or not.
 #[derive(Debug)]
-struct Seen {
-    state: State,
+struct LastAttempt {
+    state: ReloadInputs,
     /// When to load the state again, if it was rejected because its certificate is not valid yet.
     retry_at: Option<UnixTime>,
 }
 
 /// Watches the configs and files of one listener.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct ReloadWatcher {
     /// The configs at the start.
     scope: Scope,
-    usage: Usage,
+    usage: TlsUsage,
     self_test: Option<SelfTest>,
-    seen: Mutex<Seen>,
+    seen: Mutex<LastAttempt>,
 }
 
-impl Watch {
+impl ReloadWatcher {
     /// Starts to watch the configs and files. It must be called before the first load to detect
     /// later changes.
-    pub(super) fn new(scope: &Scope, usage: Usage, self_test: Option<SelfTest>) -> Self {
-        let state = State::new(scope, texts(scope));
+    pub(super) fn new(scope: &Scope, usage: TlsUsage, self_test: Option<SelfTest>) -> Self {
+        let state = ReloadInputs::new(scope, reloadable_values(scope));
         Self {
             scope: scope.clone(),
             usage,
             self_test,
-            seen: Mutex::new(Seen {
+            seen: Mutex::new(LastAttempt {
                 state,
                 retry_at: None,
             }),
@@ -105,13 +106,13 @@ impl Watch {
     pub(super) fn load(
         &self,
         scope: &Scope,
-        old: &Loaded,
+        old: &TlsContext,
         now: UnixTime,
-    ) -> Result<Option<Loaded>, TlsConfigError> {
+    ) -> Result<Option<TlsContext>, TlsConfigError> {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let texts = texts(scope);
-        let scope = self.scope.with(changed(scope, &texts));
-        let state = State::new(&scope, texts);
+        let texts = reloadable_values(scope);
+        let scope = self.scope.with(with_full_names(scope, &texts));
+        let state = ReloadInputs::new(&scope, texts);
         let is_due = seen.retry_at.is_some_and(|time| time <= now);
         if state == seen.state && !is_due {
             return Ok(None);
@@ -119,10 +120,10 @@ impl Watch {
 
         let loaded = load(&scope, self.usage);
         // A file that changed meanwhile may have been read partially: the next call reads it again.
-        if State::new(&scope, state.texts.clone()) != state {
+        if ReloadInputs::new(&scope, state.texts.clone()) != state {
             return Ok(None);
         }
-        *seen = Seen {
+        *seen = LastAttempt {
             state,
             retry_at: None,
         };
@@ -133,7 +134,7 @@ impl Watch {
         let checked = checked.and_then(|()| check_dates(old, &new, now, &mut seen.retry_at));
         let mut tests = self.self_test.iter();
         let checked =
-            checked.and_then(|()| tests.try_for_each(|test| test.compare(old, &new, now)));
+            checked.and_then(|()| tests.try_for_each(|test| test.check_no_regression(old, &new, now)));
         match report.take(checked) {
             Some(()) => Ok(Some(new)),
             None => Err(TlsConfigError {
@@ -143,23 +144,23 @@ impl Watch {
     }
 }
 
-fn texts(scope: &Scope) -> Vec<Option<Secret>> {
-    KEYS.iter().map(|key| scope.set(key).cloned()).collect()
+fn reloadable_values(scope: &Scope) -> Vec<Option<Secret>> {
+    RELOADABLE_CONFIGS.iter().map(|key| scope.set(key).cloned()).collect()
 }
 
 /// Pairs each of `texts` that is set with the full name of its config.
-fn changed(scope: &Scope, texts: &[Option<Secret>]) -> Vec<(String, String)> {
-    let pairs = KEYS.iter().zip(texts);
+fn with_full_names(scope: &Scope, texts: &[Option<Secret>]) -> Vec<(String, String)> {
+    let pairs = RELOADABLE_CONFIGS.iter().zip(texts);
     let set = pairs.filter_map(|(key, text)| Some((key, text.as_ref()?)));
     let named = set.map(|(key, text)| (scope.name_of(key), text.0.clone()));
     named.collect()
 }
 
-/// Rejects new certificates outside their validity. Those in use already are kept: a changed trust
-/// store must not wait for them.
+/// Rejects a new certificate that has expired or is not valid yet. Certificates that are already in
+/// use are not checked, so that an expired one does not block a reload of the truststore.
 fn check_dates(
-    old: &Loaded,
-    new: &Loaded,
+    old: &TlsContext,
+    new: &TlsContext,
     now: UnixTime,
     retry_at: &mut Option<UnixTime>,
 ) -> Result<(), Problem> {
@@ -170,10 +171,10 @@ fn check_dates(
         }
 
         let when = if now > key.ends {
-            format!("expired on {}", words::date(key.ends))
+            format!("expired on {}", words::format_date(key.ends))
         } else if now < key.starts {
             *retry_at = Some(key.starts);
-            format!("is not valid before {}", words::date(key.starts))
+            format!("is not valid before {}", words::format_date(key.starts))
         } else {
             continue;
         };

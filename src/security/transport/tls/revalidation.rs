@@ -8,8 +8,8 @@ use kraftd_core::types::quote;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::authority::{key_id, name_id};
-use super::trust::Trust;
-use super::words::{Cause, Role};
+use super::trust::Truststore;
+use super::words::{RejectionCause, PeerRole};
 use super::{Tls, signature};
 use crate::pki::Certificate;
 use crate::transport::Stream;
@@ -24,13 +24,14 @@ const REPORTED_CERTIFICATES_MAX: usize = 1_000;
 /// The certificate chain with which a client has authenticated.
 pub struct ClientCertificate {
     chain: Vec<CertificateDer<'static>>,
-    /// The truststore that accepted the chain. Only there may the key of its CA be found.
-    first_trust: Arc<Trust>,
-    last_verdict: Mutex<Option<Verdict>>,
+    /// The truststore that accepted the chain in the handshake. After a reload, it may be the only
+    /// one that has the key of the chain's CA.
+    first_trust: Arc<Truststore>,
+    last_verdict: Mutex<Option<CachedVerdict>>,
 }
 
-struct Verdict {
-    trust: Weak<Trust>,
+struct CachedVerdict {
+    trust: Weak<Truststore>,
     at: UnixTime,
     credential: Credential,
 }
@@ -68,14 +69,14 @@ impl Tls {
         }
 
         let (own, others) = certificate.chain.split_first()?;
-        let state = match trust.judge(own, others, now, Role::Client, None) {
+        let state = match trust.validate_chain(own, others, now, PeerRole::Client, None) {
             Ok(_) => CredentialState::CertificateAccepted,
-            Err(why) if why.cause == Cause::Expired => CredentialState::CertificateExpired,
+            Err(why) if why.cause == RejectionCause::Expired => CredentialState::CertificateExpired,
             Err(_) => CredentialState::CertificateRejected,
         };
         let known_trusts = [&*certificate.first_trust, &*trust];
-        let credential = describe(listener, &certificate.chain, state, &known_trusts)?;
-        *last_verdict = Some(Verdict {
+        let credential = describe_credential(listener, &certificate.chain, state, &known_trusts)?;
+        *last_verdict = Some(CachedVerdict {
             trust: Arc::downgrade(&trust),
             at: now,
             credential: credential.clone(),
@@ -93,7 +94,7 @@ impl Tls {
         // The verdict of the truststore is needed for one case: a certificate that is itself in the
         // truststores passes even after its expiry.
         let is_trusted = || {
-            let verdict = loaded.trust.judge(own, others, now, Role::Server, None);
+            let verdict = loaded.trust.validate_chain(own, others, now, PeerRole::Server, None);
             verdict.is_ok()
         };
         let state = if now > key.ends && !is_trusted() {
@@ -101,7 +102,7 @@ impl Tls {
         } else {
             CredentialState::CertificateAccepted
         };
-        describe(listener, &key.certified.cert, state, &[&loaded.trust])
+        describe_credential(listener, &key.certified.cert, state, &[&loaded.trust])
     }
 
     /// Describes this listener's truststore for other nodes; `None` if it is too large.
@@ -116,11 +117,11 @@ impl Tls {
     }
 }
 
-fn describe(
+fn describe_credential(
     listener: &str,
     chain: &[CertificateDer<'_>],
     state: CredentialState,
-    known_trusts: &[&Trust],
+    known_trusts: &[&Truststore],
 ) -> Option<Credential> {
     let chain = Vec::from_iter(chain.iter().flat_map(|der| Certificate::parse(der)));
     Some(Credential {
@@ -132,10 +133,10 @@ fn describe(
 }
 
 /// The ids under which a truststore would contain a certificate that vouches for `chain`.
-fn authorities_of(chain: &[Certificate<'_>], known_trusts: &[&Trust]) -> Vec<AuthorityId> {
+fn authorities_of(chain: &[Certificate<'_>], known_trusts: &[&Truststore]) -> Vec<AuthorityId> {
     let mut ids = Vec::new();
     for (position, certificate) in chain.iter().enumerate() {
-        let in_truststores = |name| known_trusts.iter().flat_map(move |trust| trust.named(name));
+        let in_truststores = |name| known_trusts.iter().flat_map(move |trust| trust.with_subject(name));
 
         // The node's own certificate is listed only if truststores are likely to contain it.
         // Otherwise each broker would need its own entry in the report.

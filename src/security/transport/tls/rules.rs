@@ -6,7 +6,7 @@ use regex::{Captures, Regex};
 use kraftd_config::java_pattern::{Pattern, Replacement};
 use kraftd_config::report::Problem;
 
-const KEY: &str = "ssl.principal.mapping.rules";
+const RULES_CONFIG: &str = "ssl.principal.mapping.rules";
 
 /// The rules of `ssl.principal.mapping.rules`, in order.
 #[derive(Clone, Debug)]
@@ -31,7 +31,7 @@ enum Case {
 }
 
 /// The pattern of one rule or an empty one, and the comma after it.
-const RULE: &str = r"(?x)^\s*(?:
+const RULE_PATTERN: &str = r"(?x)^\s*(?:
     (DEFAULT) | (RULE):((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?) |
 )\s*(?:,|$)";
 
@@ -41,8 +41,8 @@ impl Rules {
     /// # Errors
     /// A rule that Java rejects, or with which every connection fails.
     pub(super) fn parse(text: &str) -> Result<Self, Problem> {
-        let failed = |rule: String| Problem::error(KEY, rule, "correct the rule");
-        let rule = Regex::new(RULE).map_err(|error| failed(error.to_string()))?;
+        let failed = |rule: String| Problem::error(RULES_CONFIG, rule, "correct the rule");
+        let rule = Regex::new(RULE_PATTERN).map_err(|error| failed(error.to_string()))?;
 
         let mut rules = Vec::new();
         let mut rest = text;
@@ -66,7 +66,7 @@ impl Rules {
 }
 
 impl Rule {
-    /// Builds a rule from a match of [`RULE`]; `None` for an empty rule between two commas.
+    /// Builds a rule from a match of [`RULE_PATTERN`]; `None` for an empty rule between two commas.
     fn new(captures: &Captures<'_>) -> Result<Option<Self>, Problem> {
         let group = |at| captures.get(at).map_or("", |group| group.as_str());
         if captures.get(1).is_some() {
@@ -81,13 +81,13 @@ impl Rule {
         let compiled = Pattern::new(pattern).map_err(|reason| {
             let rule = format!("has a pattern that kraftd does not support: {reason}");
             let fix = format!("rewrite \"{}\" without that construct", quote(pattern));
-            Problem::dead(KEY, rule, fix)
+            Problem::dead(RULES_CONFIG, rule, fix)
         })?;
         let Some(replacement) = Replacement::of_principal(replacement, &compiled.part) else {
             let rule = format!("has the replacement \"{}\"", quote(replacement));
             let rule = format!("{rule}, in which a $ does not refer to a group of the pattern");
             let fix = "refer to a group that the pattern has, or write \\$";
-            return Err(Problem::dead(KEY, rule, fix));
+            return Err(Problem::dead(RULES_CONFIG, rule, fix));
         };
 
         Ok(Some(Self::Replace {

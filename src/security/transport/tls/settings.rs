@@ -8,15 +8,15 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
-use crate::pki::Naming;
+use crate::pki::SubjectFormat;
 use kraftd_config::report::{Problem, Report};
 use kraftd_config::{Scope, Secret, SecurityProtocol};
 
-pub(super) const NAMING: &str = "kraftd.ssl.subject.names";
+pub(super) const SUBJECT_FORMAT_CONFIG: &str = "kraftd.ssl.subject.names";
 
 /// The location of a keystore or truststore.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum KeystoreSource {
     /// A JKS or PKCS12 file.
     Store {
         path: PathBuf,
@@ -30,7 +30,7 @@ pub(super) enum Source {
     },
 }
 
-impl Source {
+impl KeystoreSource {
     pub(super) fn path(&self) -> Option<&PathBuf> {
         match self {
             Self::Store { path, .. } | Self::PemFile(path) => Some(path),
@@ -49,38 +49,38 @@ pub(super) enum ClientAuth {
 
 /// All TLS configs, without the content of the keystore and the truststore.
 #[derive(Clone, Debug)]
-pub(super) struct Settings {
+pub(super) struct SslConfigs {
     /// The location of the keystore; `None` only for clients.
-    pub(super) keys: Option<Source>,
+    pub(super) keys: Option<KeystoreSource>,
     pub(super) key_password: Option<Secret>,
     /// The location of the truststore; `None` for the public CAs that the system trusts.
-    pub(super) trust: Option<Source>,
+    pub(super) trust: Option<KeystoreSource>,
     pub(super) client_auth: ClientAuth,
     pub(super) checks_host: bool,
     pub(super) is_strict: bool,
-    pub(super) naming: Naming,
+    pub(super) naming: SubjectFormat,
     pub(super) provider: Arc<CryptoProvider>,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
 }
 
-impl Settings {
+impl SslConfigs {
     /// Reads the TLS configs. Returns `None` if a problem makes them unusable.
-    pub(super) fn read(report: &mut Report<'_>, usage: Usage) -> Option<Self> {
+    pub(super) fn read(report: &mut Report<'_>, usage: TlsUsage) -> Option<Self> {
         let scope = report.scope;
         let keys = report.take(key_source(scope, usage));
         let trust = report.take(trust_source(scope));
 
         let client_auth = match usage {
             // On SASL listeners, only the config with the listener's prefix applies.
-            Usage::Listener(SecurityProtocol::SaslSsl)
+            TlsUsage::Listener(SecurityProtocol::SaslSsl)
                 if scope.own("ssl.client.auth").is_none() =>
             {
                 None
             }
             _ => scope.text("ssl.client.auth"),
         };
-        let versions = versions(report);
-        let provider = provider(report, &versions);
+        let versions = enabled_versions(report);
+        let provider = crypto_provider(report, &versions);
 
         Some(Self {
             keys: keys?,
@@ -93,9 +93,9 @@ impl Settings {
             },
             checks_host: checks_host(report),
             is_strict: scope.boolean("kraftd.ssl.strict.certificates"),
-            naming: match scope.text(NAMING).as_deref() {
-                Some("jdk17") => Naming::Jdk17,
-                _ => Naming::Jdk25,
+            naming: match scope.text(SUBJECT_FORMAT_CONFIG).as_deref() {
+                Some("jdk17") => SubjectFormat::Jdk17,
+                _ => SubjectFormat::Jdk25,
             },
             provider: provider?,
             versions,
@@ -119,7 +119,7 @@ fn is_pem_type(scope: &Scope, key: &'static str) -> Result<bool, Problem> {
     }
 }
 
-fn key_source(scope: &Scope, usage: Usage) -> Result<Option<Source>, Problem> {
+fn key_source(scope: &Scope, usage: TlsUsage) -> Result<Option<KeystoreSource>, Problem> {
     const PATH: &str = "ssl.keystore.location";
     const PASSWORD: &str = "ssl.keystore.password";
     const KEY: &str = "ssl.keystore.key";
@@ -150,7 +150,7 @@ fn key_source(scope: &Scope, usage: Usage) -> Result<Option<Source>, Problem> {
             let rule = "must not be set together with ssl.keystore.key";
             Err(Problem::error(PATH, rule, "remove one of them"))
         }
-        (None, Some(key), Some(certificates)) => Ok(Some(Source::PemText {
+        (None, Some(key), Some(certificates)) => Ok(Some(KeystoreSource::PemText {
             certificates,
             key: Some(key),
         })),
@@ -159,9 +159,9 @@ fn key_source(scope: &Scope, usage: Usage) -> Result<Option<Source>, Problem> {
             let fix = "set ssl.keystore.key to the private key";
             Err(Problem::error(CHAIN, rule, fix))
         }
-        (Some(path), None, None) if is_pem => Ok(Some(Source::PemFile(path.into()))),
+        (Some(path), None, None) if is_pem => Ok(Some(KeystoreSource::PemFile(path.into()))),
         (Some(path), None, None) => match password {
-            Some(_) => Ok(Some(Source::Store {
+            Some(_) => Ok(Some(KeystoreSource::Store {
                 path: path.into(),
                 password,
             })),
@@ -171,7 +171,7 @@ fn key_source(scope: &Scope, usage: Usage) -> Result<Option<Source>, Problem> {
                 Err(Problem::error(PASSWORD, rule, fix))
             }
         },
-        (None, None, None) if usage == Usage::Client && password.is_none() => Ok(None),
+        (None, None, None) if usage == TlsUsage::Client && password.is_none() => Ok(None),
         (None, None, None) => {
             let rule = "is not set, and a TLS listener needs a private key and its certificate";
             let fix = "set it to a keystore (JKS, PKCS12, or PEM with ssl.keystore.type=PEM)";
@@ -183,7 +183,7 @@ fn key_source(scope: &Scope, usage: Usage) -> Result<Option<Source>, Problem> {
     }
 }
 
-fn trust_source(scope: &Scope) -> Result<Option<Source>, Problem> {
+fn trust_source(scope: &Scope) -> Result<Option<KeystoreSource>, Problem> {
     const PATH: &str = "ssl.truststore.location";
     const PASSWORD: &str = "ssl.truststore.password";
     const CERTIFICATES: &str = "ssl.truststore.certificates";
@@ -206,12 +206,12 @@ fn trust_source(scope: &Scope) -> Result<Option<Source>, Problem> {
             let rule = "must not be set together with ssl.truststore.certificates";
             Err(Problem::error(PATH, rule, "remove one of them"))
         }
-        (None, Some(certificates)) => Ok(Some(Source::PemText {
+        (None, Some(certificates)) => Ok(Some(KeystoreSource::PemText {
             certificates,
             key: None,
         })),
-        (Some(path), None) if is_pem => Ok(Some(Source::PemFile(path.into()))),
-        (Some(path), None) => Ok(Some(Source::Store {
+        (Some(path), None) if is_pem => Ok(Some(KeystoreSource::PemFile(path.into()))),
+        (Some(path), None) => Ok(Some(KeystoreSource::Store {
             path: path.into(),
             password,
         })),
@@ -236,7 +236,7 @@ fn checks_host(report: &mut Report<'_>) -> bool {
 
 /// The TLS versions in `ssl.enabled.protocols`. Old versions, which Java has disabled, cause a
 /// warning.
-fn versions(report: &mut Report<'_>) -> Vec<&'static SupportedProtocolVersion> {
+fn enabled_versions(report: &mut Report<'_>) -> Vec<&'static SupportedProtocolVersion> {
     const KEY: &str = "ssl.enabled.protocols";
     let names = report.scope.list(KEY);
     if names.is_empty() {
@@ -272,7 +272,7 @@ fn versions(report: &mut Report<'_>) -> Vec<&'static SupportedProtocolVersion> {
 }
 
 /// The cryptography provider, with the suites of `ssl.cipher.suites` in order.
-fn provider(
+fn crypto_provider(
     report: &mut Report<'_>,
     versions: &[&'static SupportedProtocolVersion],
 ) -> Option<Arc<CryptoProvider>> {
@@ -319,7 +319,7 @@ fn suite_name(suite: &SupportedCipherSuite) -> String {
 
 /// The connections for which the TLS configs are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Usage {
+pub(super) enum TlsUsage {
     /// A listener, and connections to other controllers.
     Listener(SecurityProtocol),
     /// Outgoing connections only. They need no key of their own.

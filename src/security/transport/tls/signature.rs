@@ -4,13 +4,13 @@ use kraftd_core::types::quote;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 
-use super::words::{Cause, Rejection};
+use super::words::{RejectionCause, Rejection};
 use crate::pki::{Algorithm, Certificate, KeyType, Pss, PublicKey};
 
-const WRONG: &str = "is not signed by the CA of that name: the signature does not match";
+const WRONG_SIGNATURE_REASON: &str = "is not signed by the CA of that name: the signature does not match";
 
 /// The names of algorithms by object identifier, for messages.
-const NAMES: [(&str, &str); 16] = [
+const ALGORITHM_NAMES: [(&str, &str); 16] = [
     ("1.2.840.113549.1.1.4", "MD5"),
     ("1.2.840.113549.1.1.5", "SHA-1"),
     ("1.2.840.10045.4.1", "SHA-1"),
@@ -31,14 +31,14 @@ const NAMES: [(&str, &str); 16] = [
 
 /// A key or a signature algorithm that kraftd does not accept. The message is a noun phrase.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Unsupported {
+pub(super) enum UnsupportedCrypto {
     #[error("a key of the type RSASSA-PSS")]
     PssKey,
     #[error("an RSA key of {bits} bits")]
     RsaKeySize { bits: usize },
-    #[error("a key of the type {}", name(.id))]
+    #[error("a key of the type {}", algorithm_name(.id))]
     KeyType { id: String },
-    #[error("{}", name(.id))]
+    #[error("{}", algorithm_name(.id))]
     Algorithm { id: String },
     #[error("RSA-PSS and a salt of {bytes} bytes instead of {expected}")]
     PssSalt { bytes: u32, expected: u32 },
@@ -66,7 +66,7 @@ fn verify(
     key: &PublicKey<'_>,
     algorithms: WebPkiSupportedAlgorithms,
 ) -> Result<(), Rejection> {
-    let unsupported = |what: Unsupported| Rejection::unsupported(&format!("is signed with {what}"));
+    let unsupported = |what: UnsupportedCrypto| Rejection::unsupported(&format!("is signed with {what}"));
     let key_type = key_type(key, false).map_err(unsupported)?;
     let id = signature_type(&certificate.algorithm, algorithms).map_err(unsupported)?;
 
@@ -78,16 +78,16 @@ fn verify(
                 .verify_signature(key.bytes, message, signature)
                 .is_ok()
     });
-    if is_valid && is_allowed(key, certificate.algorithm.pss.as_ref()) {
+    if is_valid && allows_pss_parameters(key, certificate.algorithm.pss.as_ref()) {
         Ok(())
     } else {
-        Err(Rejection::of(Cause::WrongSignature, WRONG.to_owned()))
+        Err(Rejection::of(RejectionCause::WrongSignature, WRONG_SIGNATURE_REASON.to_owned()))
     }
 }
 
 /// Whether `key` allows a signature with these PSS parameters. A key of the type RSASSA-PSS can
 /// name the hashes and the shortest salt of its signatures.
-fn is_allowed(key: &PublicKey<'_>, used: Option<&Pss>) -> bool {
+fn allows_pss_parameters(key: &PublicKey<'_>, used: Option<&Pss>) -> bool {
     let KeyType::Rsa {
         restriction: Some(own),
         ..
@@ -103,19 +103,19 @@ fn is_allowed(key: &PublicKey<'_>, used: Option<&Pss>) -> bool {
 }
 
 /// Describes a key that kraftd cannot use: that of a peer in handshakes, or else that of a CA.
-pub(super) fn unusable(key: &PublicKey<'_>, is_peer: bool) -> Option<Unsupported> {
+pub(super) fn unsupported_key(key: &PublicKey<'_>, is_peer: bool) -> Option<UnsupportedCrypto> {
     key_type(key, is_peer).err()
 }
 
-fn key_type(key: &PublicKey<'_>, is_peer: bool) -> Result<AlgorithmIdentifier, Unsupported> {
+fn key_type(key: &PublicKey<'_>, is_peer: bool) -> Result<AlgorithmIdentifier, UnsupportedCrypto> {
     match &key.kind {
-        KeyType::Rsa { is_pss: true, .. } if is_peer => Err(Unsupported::PssKey),
+        KeyType::Rsa { is_pss: true, .. } if is_peer => Err(UnsupportedCrypto::PssKey),
         KeyType::Rsa {
             bits: 2048..=8192, ..
         } => Ok(alg_id::RSA_ENCRYPTION),
-        KeyType::Rsa { bits, .. } => Err(Unsupported::RsaKeySize { bits: *bits }),
+        KeyType::Rsa { bits, .. } => Err(UnsupportedCrypto::RsaKeySize { bits: *bits }),
         KeyType::Fixed(id) => Ok(*id),
-        KeyType::Unknown(id) => Err(Unsupported::KeyType { id: id.clone() }),
+        KeyType::Unknown(id) => Err(UnsupportedCrypto::KeyType { id: id.clone() }),
     }
 }
 
@@ -123,11 +123,11 @@ fn key_type(key: &PublicKey<'_>, is_peer: bool) -> Result<AlgorithmIdentifier, U
 fn signature_type(
     algorithm: &Algorithm,
     algorithms: WebPkiSupportedAlgorithms,
-) -> Result<AlgorithmIdentifier, Unsupported> {
+) -> Result<AlgorithmIdentifier, UnsupportedCrypto> {
     let Some(pss) = &algorithm.pss else {
         let mut known = algorithms.all.iter().map(|known| known.signature_alg_id());
         let same = known.find(|id| algorithm.is_same_as(id));
-        return same.ok_or_else(|| Unsupported::Algorithm {
+        return same.ok_or_else(|| UnsupportedCrypto::Algorithm {
             id: algorithm.id.clone(),
         });
     };
@@ -139,20 +139,20 @@ fn signature_type(
         "2.16.840.1.101.3.4.2.3" => (alg_id::RSA_PSS_SHA512, 64),
         _ => {
             let id = pss.hash.clone();
-            return Err(Unsupported::Algorithm { id });
+            return Err(UnsupportedCrypto::Algorithm { id });
         }
     };
     if pss.mask_hash != pss.hash {
-        return Err(Unsupported::PssHashes);
+        return Err(UnsupportedCrypto::PssHashes);
     }
     if pss.salt_bytes != expected {
         let bytes = pss.salt_bytes;
-        return Err(Unsupported::PssSalt { bytes, expected });
+        return Err(UnsupportedCrypto::PssSalt { bytes, expected });
     }
     Ok(id)
 }
 
-fn name(id: &str) -> String {
-    let known = NAMES.iter().find(|(known, _)| *known == id);
+fn algorithm_name(id: &str) -> String {
+    let known = ALGORITHM_NAMES.iter().find(|(known, _)| *known == id);
     known.map_or_else(|| quote(id), |(_, name)| (*name).to_owned())
 }

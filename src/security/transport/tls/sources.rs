@@ -7,34 +7,34 @@ use std::path::Path;
 use kraftd_core::types::quote;
 use rustls::pki_types::CertificateDer;
 
-use super::settings::Source;
+use super::settings::KeystoreSource;
 use crate::pki::{self, ForeignFormat, KeyEntry, PemError, StoreContent, StoreError};
 use kraftd_config::report::Problem;
 use kraftd_config::{Secret, jvm};
 
 /// The names of the configs of a keystore or truststore, for findings.
-struct Names {
+struct ConfigNames {
     location: &'static str,
     password: &'static str,
     /// The config that has the PEM text if there is no file.
     pem_text: &'static str,
 }
 
-const KEY_STORE: Names = Names {
+const KEYSTORE_CONFIGS: ConfigNames = ConfigNames {
     location: "ssl.keystore.location",
     password: "ssl.keystore.password",
     pem_text: "ssl.keystore.certificate.chain",
 };
 
-const TRUST_STORE: Names = Names {
+const TRUSTSTORE_CONFIGS: ConfigNames = ConfigNames {
     location: "ssl.truststore.location",
     password: "ssl.truststore.password",
     pem_text: "ssl.truststore.certificates",
 };
 
-pub(super) const NOTHING_TRUSTED: &str = "is a truststore without a trusted certificate entry";
+pub(super) const EMPTY_TRUSTSTORE_RULE: &str = "is a truststore without a trusted certificate entry";
 
-pub(super) const IMPORT: &str =
+pub(super) const IMPORT_CA_FIX: &str =
     "import the CA with: keytool -importcert -alias ca -file CA.pem -keystore STORE";
 
 /// The maximum size of a store file.
@@ -42,35 +42,35 @@ const STORE_BYTES_MAX: u64 = 16 << 20;
 
 /// Reads the keys of a keystore.
 pub(super) fn read_keys(
-    source: &Source,
+    source: &KeystoreSource,
     key_password: Option<&Secret>,
 ) -> Result<StoreContent, Problem> {
-    let names = &KEY_STORE;
-    let key_password = text(key_password);
+    let names = &KEYSTORE_CONFIGS;
+    let key_password = secret_text(key_password);
     let (certificates, key) = match source {
-        Source::Store { path, password } => {
-            let password = text(password.as_ref());
+        KeystoreSource::Store { path, password } => {
+            let password = secret_text(password.as_ref());
             let content = pki::read_store(&read(names, path)?, password, key_password.or(password));
-            return content.map_err(|error| problem(error, names, source));
+            return content.map_err(|error| keystore_problem(error, names, source));
         }
-        Source::PemFile(path) => {
+        KeystoreSource::PemFile(path) => {
             let text = String::from_utf8_lossy(&read(names, path)?).into_owned();
             (text.clone(), text)
         }
-        Source::PemText { certificates, key } => {
-            let key = text(key.as_ref()).unwrap_or_default();
+        KeystoreSource::PemText { certificates, key } => {
+            let key = secret_text(key.as_ref()).unwrap_or_default();
             (certificates.0.clone(), key.to_owned())
         }
     };
 
-    let key_names = Names {
+    let key_names = ConfigNames {
         pem_text: "ssl.keystore.key",
-        ..KEY_STORE
+        ..KEYSTORE_CONFIGS
     };
     let key =
-        pki::pem_key(&key, key_password).map_err(|error| problem(error, &key_names, source))?;
+        pki::pem_key(&key, key_password).map_err(|error| keystore_problem(error, &key_names, source))?;
     let chain =
-        pki::pem_certificates(&certificates).map_err(|error| problem(error, names, source))?;
+        pki::pem_certificates(&certificates).map_err(|error| keystore_problem(error, names, source))?;
     Ok(StoreContent {
         keys: vec![KeyEntry {
             alias: "kafka".to_owned(),
@@ -83,22 +83,22 @@ pub(super) fn read_keys(
 
 /// Reads the certificates of a truststore. From an entry with a key, Java trusts the key's own
 /// certificate.
-pub(super) fn read_trust(source: &Source) -> Result<Vec<CertificateDer<'static>>, Problem> {
-    let names = &TRUST_STORE;
+pub(super) fn read_trust(source: &KeystoreSource) -> Result<Vec<CertificateDer<'static>>, Problem> {
+    let names = &TRUSTSTORE_CONFIGS;
     let certificates = match source {
-        Source::Store { path, password } => {
-            let password = text(password.as_ref());
+        KeystoreSource::Store { path, password } => {
+            let password = secret_text(password.as_ref());
             let content = pki::read_store(&read(names, path)?, password, None);
-            let content = content.map_err(|error| problem(error, names, source))?;
+            let content = content.map_err(|error| keystore_problem(error, names, source))?;
             let own = content.keys.into_iter();
             let own = own.filter_map(|entry| entry.chain.into_iter().next());
             let trusted = content.trusted.into_iter().map(|entry| entry.certificate);
             return Ok(trusted.chain(own).collect());
         }
-        Source::PemFile(path) => String::from_utf8_lossy(&read(names, path)?).into_owned(),
-        Source::PemText { certificates, .. } => certificates.0.clone(),
+        KeystoreSource::PemFile(path) => String::from_utf8_lossy(&read(names, path)?).into_owned(),
+        KeystoreSource::PemText { certificates, .. } => certificates.0.clone(),
     };
-    pki::pem_certificates(&certificates).map_err(|error| problem(error, names, source))
+    pki::pem_certificates(&certificates).map_err(|error| keystore_problem(error, names, source))
 }
 
 /// Rejects the option with which a JVM checks revocation lists and OCSP.
@@ -109,7 +109,7 @@ pub(super) fn check_revocation(options: &jvm::Options) -> Option<Problem> {
     }
     let rule = format!("kraftd would accept revoked certificates, although -D{PROPERTY} is true");
     let fix = "keep the Java controller, or remove that option";
-    Some(Problem::dead(TRUST_STORE.location, rule, fix))
+    Some(Problem::dead(TRUSTSTORE_CONFIGS.location, rule, fix))
 }
 
 /// Reads the truststore that Java uses if Kafka names none. `None` if the options of the JVM name
@@ -121,9 +121,9 @@ pub(super) fn read_jvm_trust(
     const PROPERTY: &str = "javax.net.ssl.trustStore";
     let property = |suffix: &str| options.property(&format!("{PROPERTY}{suffix}"));
     let path = property("")?;
-    let at = TRUST_STORE.location;
+    let at = TRUSTSTORE_CONFIGS.location;
     let about = |problem: Problem| {
-        let option = if problem.key == TRUST_STORE.password {
+        let option = if problem.key == TRUSTSTORE_CONFIGS.password {
             format!("-D{PROPERTY}Password")
         } else {
             format!("-D{PROPERTY}={}", quote(path))
@@ -148,22 +148,22 @@ pub(super) fn read_jvm_trust(
     }
 
     let password = property("Password").filter(|text| !text.is_empty());
-    let source = Source::Store {
+    let source = KeystoreSource::Store {
         path: path.into(),
         password: password.map(|text| Secret(text.to_owned())),
     };
     let certificates = match read_trust(&source) {
-        Ok(trusted) if trusted.is_empty() => Err(Problem::dead(at, NOTHING_TRUSTED, IMPORT)),
+        Ok(trusted) if trusted.is_empty() => Err(Problem::dead(at, EMPTY_TRUSTSTORE_RULE, IMPORT_CA_FIX)),
         result => result,
     };
     Some(certificates.map_err(about))
 }
 
-fn text(secret: Option<&Secret>) -> Option<&str> {
+fn secret_text(secret: Option<&Secret>) -> Option<&str> {
     secret.map(|secret| secret.0.as_str())
 }
 
-fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
+fn read(names: &ConfigNames, path: &Path) -> Result<Vec<u8>, Problem> {
     let mut bytes = Vec::new();
     let file = File::open(path);
     let count = file.and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
@@ -186,7 +186,7 @@ fn read(names: &Names, path: &Path) -> Result<Vec<u8>, Problem> {
 
 /// Turns an error into a finding on the config to correct. Findings show the path as the value of
 /// the location, so only those about other configs repeat it.
-fn problem(error: StoreError, names: &Names, source: &Source) -> Problem {
+fn keystore_problem(error: StoreError, names: &ConfigNames, source: &KeystoreSource) -> Problem {
     let (at, path) = match source.path() {
         Some(path) => (names.location, quote(&path.to_string_lossy())),
         None => (names.pem_text, String::new()),
@@ -198,7 +198,7 @@ fn problem(error: StoreError, names: &Names, source: &Source) -> Problem {
         }
         StoreError::Password => {
             let has_password =
-                matches!(source, Source::Store { password, .. } if password.is_some());
+                matches!(source, KeystoreSource::Store { password, .. } if password.is_some());
             let rule = if has_password {
                 format!("does not open \"{path}\"")
             } else {

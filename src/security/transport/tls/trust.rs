@@ -12,12 +12,12 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::authority::{key_id, name_id};
-use super::words::{Cause, Rejection, Role, date};
+use super::words::{RejectionCause, Rejection, PeerRole, format_date};
 use super::{outdated, path, signature};
 use crate::pki::{Certificate, KeyType, Name};
 
 /// The maximum number of certificates that a peer may send, as in Java.
-const CHAIN_MAX: usize = 10;
+const CHAIN_LENGTH_MAX: usize = 10;
 
 /// The maximum length of a path among certificates that are not in order, as in Java.
 const PATH_LENGTH_MAX: usize = 6;
@@ -32,7 +32,7 @@ const SUBJECTS_BYTES_MAX: usize = 32_000;
 
 /// The certificates of a truststore.
 #[derive(Debug)]
-pub(super) struct Trust {
+pub(super) struct Truststore {
     /// The trusted certificates, by the [`Name::canonical`] form of their subjects.
     certificates: BTreeMap<Vec<String>, Vec<CertificateDer<'static>>>,
     subjects: Vec<DistinguishedName>,
@@ -41,10 +41,10 @@ pub(super) struct Trust {
     pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// Whether only certificates that webpki accepts too are accepted.
     is_strict: bool,
-    warnings: outdated::Warnings,
+    warnings: outdated::WarnedSubjects,
 }
 
-impl Trust {
+impl Truststore {
     /// Indexes the certificates of a truststore, and skips those that cannot be read.
     pub(super) fn new(
         trusted: &[CertificateDer<'static>],
@@ -75,7 +75,7 @@ impl Trust {
             authorities,
             algorithms,
             is_strict,
-            warnings: outdated::Warnings::default(),
+            warnings: outdated::WarnedSubjects::default(),
         }
     }
 
@@ -93,7 +93,7 @@ impl Trust {
         &self.authorities
     }
 
-    pub(super) fn named(&self, name: &Name<'_>) -> impl Iterator<Item = Certificate<'_>> {
+    pub(super) fn with_subject(&self, name: &Name<'_>) -> impl Iterator<Item = Certificate<'_>> {
         let named = self.certificates.get(&name.canonical).into_iter().flatten();
         named.filter_map(|der| Certificate::parse(der).ok())
     }
@@ -102,16 +102,16 @@ impl Trust {
     /// names that match `host` must be within the name constraints.
     ///
     /// # Errors
-    /// Why not, as the end of a sentence about the certificate.
+    /// Why the chain is rejected, as the end of a sentence about the certificate.
     pub(super) fn check(
         &self,
         own: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         now: UnixTime,
-        role: Role,
+        role: PeerRole,
         host: Option<&str>,
     ) -> Result<(), Rejection> {
-        if let Some(why) = self.judge(own, others, now, role, host)? {
+        if let Some(why) = self.validate_chain(own, others, now, role, host)? {
             self.warnings.warn_once(&Certificate::parse(own)?, &why);
         }
         Ok(())
@@ -119,34 +119,34 @@ impl Trust {
 
     /// Checks that the truststore accepts the peer's chain, and logs nothing. If an accepted
     /// certificate deserves a warning, as an outdated one does, returns the reason.
-    pub(super) fn judge(
+    pub(super) fn validate_chain(
         &self,
         own: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         now: UnixTime,
-        role: Role,
+        role: PeerRole,
         host: Option<&str>,
     ) -> Result<Option<String>, Rejection> {
-        if others.len() >= CHAIN_MAX {
-            return Err(format!("has a chain of more than {CHAIN_MAX} certificates").into());
+        if others.len() >= CHAIN_LENGTH_MAX {
+            return Err(format!("has a chain of more than {CHAIN_LENGTH_MAX} certificates").into());
         }
         let certificate =
             Certificate::parse(own).map_err(|error| Rejection::stricter(error.to_string()))?;
-        if let Some(key) = signature::unusable(&certificate.key, true) {
+        if let Some(key) = signature::unsupported_key(&certificate.key, true) {
             return Err(Rejection::unsupported(&format!("has {key}")));
         }
 
-        let others_read = others.iter().map(|der| read_other(der));
+        let others_read = others.iter().map(|der| parse_intermediate(der));
         let chain = [Ok(certificate)].into_iter().chain(others_read);
         let chain = chain.collect::<Result<Vec<_>, _>>()?;
         let certificate = &chain[0];
 
-        let mut same_name = self.named(&certificate.subject);
+        let mut same_name = self.with_subject(&certificate.subject);
         let is_known = same_name.any(|trusted| trusted.raw == certificate.raw);
         let verdict = if is_known && certificate.is_self_issued() {
             path::check(&[certificate], now, host)
         } else {
-            Search::run(self, &chain, now, host)
+            PathSearch::run(self, &chain, now, host)
         };
         match verdict.and_then(|()| path::check_purpose(certificate, role)) {
             // If the store contains the peer's own certificate, Java checks nothing else, not even
@@ -159,37 +159,38 @@ impl Trust {
             let trusted = self.certificates.values().flatten();
             outdated::check_strictly(trusted, own, others, now, role, self.algorithms)?;
         }
-        Ok(outdated::reason(certificate, role == Role::Server).map(str::to_owned))
+        Ok(outdated::reason(certificate, role == PeerRole::Server).map(str::to_owned))
     }
 }
 
 /// Names the first few certificates, each with its expiry date.
-impl fmt::Display for Trust {
+impl fmt::Display for Truststore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let certificates = self.certificates.values().flatten();
         let names = Vec::from_iter(certificates.filter_map(|der| {
             let certificate = Certificate::parse(der).ok()?;
             let subject = quote(&certificate.subject.to_string());
-            Some(format!("\"{subject}\" (until {})", date(certificate.ends)))
+            Some(format!("\"{subject}\" (until {})", format_date(certificate.ends)))
         }));
         f.write_str(&examples(&names, names.len()))
     }
 }
 
-/// Reads a further certificate of a peer. It must be understood even if no path needs it.
-fn read_other(der: &[u8]) -> Result<Certificate<'_>, Rejection> {
+/// Parses an intermediate certificate of a peer's chain. An invalid one rejects the chain, even if
+/// no path to the truststore needs it.
+fn parse_intermediate(der: &[u8]) -> Result<Certificate<'_>, Rejection> {
     let rejected = |why| Rejection::stricter(format!("has a chain with a certificate that {why}"));
     let certificate = Certificate::parse(der).map_err(|error| rejected(error.to_string()))?;
     let key = &certificate.key;
-    match (&key.kind, signature::unusable(key, false)) {
+    match (&key.kind, signature::unsupported_key(key, false)) {
         (KeyType::Unknown(_), Some(key)) => Err(rejected(format!("has {key}"))),
         _ => Ok(certificate),
     }
 }
 
 /// The search for a valid path. A path lists positions in the chain, and begins with the peer's 0.
-struct Search<'a> {
-    trust: &'a Trust,
+struct PathSearch<'a> {
+    trust: &'a Truststore,
     chain: &'a [Certificate<'a>],
     now: UnixTime,
     host: Option<&'a str>,
@@ -199,9 +200,9 @@ struct Search<'a> {
     rejection: Option<Rejection>,
 }
 
-impl<'a> Search<'a> {
+impl<'a> PathSearch<'a> {
     fn run(
-        trust: &'a Trust,
+        trust: &'a Truststore,
         chain: &'a [Certificate<'a>],
         now: UnixTime,
         host: Option<&'a str>,
@@ -215,7 +216,7 @@ impl<'a> Search<'a> {
             paths_tried: 0,
             rejection: None,
         };
-        let ordered = search.ordered();
+        let ordered = search.ordered_path_length();
         search.is_ordered = ordered.is_some();
 
         let is_valid = match ordered {
@@ -228,19 +229,19 @@ impl<'a> Search<'a> {
         Err(search.rejection.unwrap_or_else(|| {
             let issuer = quote(&chain[0].issuer.to_string());
             let why = format!("is not signed by a CA in the truststore (its issuer is {issuer})");
-            Rejection::of(Cause::UnknownIssuer, why)
+            Rejection::of(RejectionCause::UnknownIssuer, why)
         }))
     }
 
     /// The length of the path, if the chain leads to the trust store in the order in which it was
     /// sent. Java then tries no other path.
-    fn ordered(&self) -> Option<usize> {
+    fn ordered_path_length(&self) -> Option<usize> {
         for (at, pair) in self.chain.windows(2).enumerate() {
             if pair[0].issuer != pair[1].subject {
                 return None;
             }
             let key = pair[1].key.raw;
-            let mut trusted = self.trust.named(&pair[1].subject);
+            let mut trusted = self.trust.with_subject(&pair[1].subject);
             if trusted.any(|anchor| anchor.key.raw == key) {
                 return Some(at + 1);
             }
@@ -263,12 +264,13 @@ impl<'a> Search<'a> {
         self.is_valid(path) || issuers.any(|at| self.extend(&[path, &[at]].concat()))
     }
 
-    /// Whether a trusted certificate completes the path.
+    /// Whether a certificate in the truststore has issued the last one of `path`, and the path
+    /// passes all checks.
     fn is_valid(&mut self, path: &[usize]) -> bool {
         let trust = self.trust;
         let chain = self.chain;
         let certificates: Vec<_> = path.iter().map(|at| &chain[*at]).collect();
-        for anchor in trust.named(&chain[path[path.len() - 1]].issuer) {
+        for anchor in trust.with_subject(&chain[path[path.len() - 1]].issuer) {
             let verdict = signature::check(&certificates, &anchor, trust.algorithms)
                 .and_then(|()| path::check(&certificates, self.now, self.host))
                 .and_then(|()| path::check_anchor(&certificates, &anchor, self.host))
@@ -276,7 +278,7 @@ impl<'a> Search<'a> {
                     if self.is_ordered {
                         Ok(())
                     } else {
-                        path::check_searched(&certificates, &anchor, self.now)
+                        path::check_unordered_chain(&certificates, &anchor, self.now)
                     }
                 });
             let Err(new) = verdict else {
@@ -286,7 +288,7 @@ impl<'a> Search<'a> {
             // A wrong signature is the least informative reason, because another CA with the same
             // name may have signed. So any later reason replaces it.
             let old = self.rejection.as_ref();
-            if new.is_stricter || old.is_none_or(|old| old.cause == Cause::WrongSignature) {
+            if new.is_stricter || old.is_none_or(|old| old.cause == RejectionCause::WrongSignature) {
                 self.rejection = Some(new);
             }
         }

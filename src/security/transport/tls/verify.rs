@@ -11,46 +11,46 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use webpki::RawPublicKeyEntity;
 
 use super::host;
-use super::trust::Trust;
-use super::words::{self, Cause, Role};
+use super::trust::Truststore;
+use super::words::{self, RejectionCause, PeerRole};
 use crate::pki::Certificate;
 
 /// Checks the certificates of clients.
 #[derive(Debug)]
-pub(super) struct Clients {
-    pub(super) trust: Arc<Trust>,
+pub(super) struct ClientVerifier {
+    pub(super) trust: Arc<Truststore>,
     /// Whether `ssl.client.auth` is `required`, and not `requested`.
     pub(super) is_required: bool,
 }
 
 /// Checks the certificates of servers.
 #[derive(Debug)]
-pub(super) struct Servers {
-    pub(super) trust: Arc<Trust>,
+pub(super) struct ServerVerifier {
+    pub(super) trust: Arc<Truststore>,
     /// Whether `ssl.endpoint.identification.algorithm` turns on the check of the host name.
     pub(super) checks_host: bool,
 }
 
-impl Trust {
+impl Truststore {
     fn verify(
         &self,
         own: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
         now: UnixTime,
-        role: Role,
+        role: PeerRole,
         host: Option<&str>,
     ) -> Result<(), Error> {
         let verdict = self.check(own, others, now, role, host);
         verdict.map_err(|rejection| {
-            let peer = words::peer(role);
+            let peer = words::role_name(role);
             let subject = subject(own);
             let sentence = format!("the {peer}'s certificate ({subject}) {}", rejection.why);
-            words::refusal_for(rejection.cause, sentence)
+            words::verifier_error_for(rejection.cause, sentence)
         })
     }
 
     /// Checks that the peer has the private key of its certificate.
-    fn check_key(
+    fn check_handshake_signature(
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
@@ -59,14 +59,14 @@ impl Trust {
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.algorithms;
         let parsed =
-            Certificate::parse(certificate).map_err(|error| words::refusal(error.to_string()))?;
+            Certificate::parse(certificate).map_err(|error| words::verifier_error(error.to_string()))?;
         let key = SubjectPublicKeyInfoDer::from(parsed.key.raw);
         if is_tls13 {
             return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms);
         }
 
         // In TLS 1.2, one signature scheme can stand for several algorithms, so each is tried.
-        let refused = || words::refusal("the peer does not hold its certificate's key".to_owned());
+        let refused = || words::verifier_error("the peer does not hold its certificate's key".to_owned());
         let key = RawPublicKeyEntity::try_from(&key).map_err(|_| refused())?;
         let mut mapping = algorithms.mapping.iter();
         let fitting = mapping.find(|(scheme, _)| *scheme == signed.scheme);
@@ -90,7 +90,7 @@ pub(super) fn subject(certificate: &CertificateDer<'_>) -> String {
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.is_required
     }
@@ -105,7 +105,7 @@ impl ClientCertVerifier for Clients {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.verify(own, others, now, Role::Client, None)?;
+        self.trust.verify(own, others, now, PeerRole::Client, None)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -115,7 +115,7 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_key(message, certificate, signed, false)
+        self.trust.check_handshake_signature(message, certificate, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -124,7 +124,7 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_key(message, certificate, signed, true)
+        self.trust.check_handshake_signature(message, certificate, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -132,7 +132,7 @@ impl ClientCertVerifier for Clients {
     }
 }
 
-impl ServerCertVerifier for Servers {
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -143,13 +143,13 @@ impl ServerCertVerifier for Servers {
     ) -> Result<ServerCertVerified, Error> {
         let host = self.checks_host.then(|| server.to_str());
         self.trust
-            .verify(own, others, now, Role::Server, host.as_deref())?;
+            .verify(own, others, now, PeerRole::Server, host.as_deref())?;
         if let Some(host) = host {
             let certificate =
-                Certificate::parse(own).map_err(|error| words::refusal(error.to_string()))?;
+                Certificate::parse(own).map_err(|error| words::verifier_error(error.to_string()))?;
             host::check(&certificate, &host).map_err(|why| {
                 let message = format!("the server's certificate ({}) {why}", subject(own));
-                words::refusal_for(Cause::WrongHost, message)
+                words::verifier_error_for(RejectionCause::WrongHost, message)
             })?;
         }
         Ok(ServerCertVerified::assertion())
@@ -161,7 +161,7 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_key(message, certificate, signed, false)
+        self.trust.check_handshake_signature(message, certificate, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -170,7 +170,7 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_key(message, certificate, signed, true)
+        self.trust.check_handshake_signature(message, certificate, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

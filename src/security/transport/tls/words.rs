@@ -17,12 +17,12 @@ pub(super) struct Rejection {
     /// Whether Java may accept the certificate, so that a cluster can work with it until kraftd
     /// joins.
     pub(super) is_stricter: bool,
-    pub(super) cause: Cause,
+    pub(super) cause: RejectionCause,
 }
 
-/// The causes of a rejection on which a decision depends.
+/// Why a certificate is rejected, for callers that treat some causes differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum RejectionCause {
     /// The certificate has expired, or a CA of its path has.
     Expired,
     NotYetValid,
@@ -35,18 +35,18 @@ pub(super) enum Cause {
 
 impl From<String> for Rejection {
     fn from(why: String) -> Self {
-        Self::of(Cause::Other, why)
+        Self::of(RejectionCause::Other, why)
     }
 }
 
 impl From<pki::CertificateError> for Rejection {
     fn from(error: pki::CertificateError) -> Self {
-        Self::of(Cause::Other, error.to_string())
+        Self::of(RejectionCause::Other, error.to_string())
     }
 }
 
 impl Rejection {
-    pub(super) const fn of(cause: Cause, why: String) -> Self {
+    pub(super) const fn of(cause: RejectionCause, why: String) -> Self {
         Self {
             why,
             is_stricter: false,
@@ -59,7 +59,7 @@ impl Rejection {
         Self {
             why,
             is_stricter: true,
-            cause: Cause::Other,
+            cause: RejectionCause::Other,
         }
     }
 
@@ -80,7 +80,7 @@ impl Rejection {
 }
 
 /// Formats the date of `time` in UTC.
-pub(super) fn date(time: UnixTime) -> String {
+pub(super) fn format_date(time: UnixTime) -> String {
     let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
     jiff::Timestamp::from_second(seconds).map_or_else(
         |_| "a date out of range".to_owned(),
@@ -91,33 +91,33 @@ pub(super) fn date(time: UnixTime) -> String {
 /// Why a verifier rejects the peer's certificate, as an error that passes through rustls.
 #[derive(Debug, thiserror::Error)]
 #[error("{sentence}")]
-struct Refusal {
+struct VerifierError {
     sentence: String,
-    cause: Cause,
+    cause: RejectionCause,
 }
 
 /// The error for a certificate, with the alert that Java sends (46).
-pub(super) fn refusal(sentence: String) -> Error {
-    refusal_for(Cause::Other, sentence)
+pub(super) fn verifier_error(sentence: String) -> Error {
+    verifier_error_for(RejectionCause::Other, sentence)
 }
 
-pub(super) fn refusal_for(cause: Cause, sentence: String) -> Error {
-    let refusal = std::sync::Arc::new(Refusal { sentence, cause });
+pub(super) fn verifier_error_for(cause: RejectionCause, sentence: String) -> Error {
+    let refusal = std::sync::Arc::new(VerifierError { sentence, cause });
     CertificateError::Other(OtherError(refusal)).into()
 }
 
 /// Classifies an error of rustls on a connection to a server. `None` for an error of the network.
-pub(super) fn failure(error: &io::Error) -> Option<TlsFailure> {
+pub(super) fn classify_failure(error: &io::Error) -> Option<TlsFailure> {
     let failure = match error.get_ref()?.downcast_ref::<Error>()? {
         Error::InvalidCertificate(CertificateError::Other(OtherError(wrapped))) => {
-            let refusal = wrapped.downcast_ref::<Refusal>();
-            match refusal.map_or(Cause::Other, |refusal| refusal.cause) {
-                Cause::Expired => TlsFailure::ServerCertificateExpired,
-                Cause::NotYetValid => TlsFailure::ServerCertificateNotYetValid,
-                Cause::WrongHost => TlsFailure::ServerCertificateForOtherHost,
+            let refusal = wrapped.downcast_ref::<VerifierError>();
+            match refusal.map_or(RejectionCause::Other, |refusal| refusal.cause) {
+                RejectionCause::Expired => TlsFailure::ServerCertificateExpired,
+                RejectionCause::NotYetValid => TlsFailure::ServerCertificateNotYetValid,
+                RejectionCause::WrongHost => TlsFailure::ServerCertificateForOtherHost,
                 // A CA that was created again has the old name and another key.
-                Cause::UnknownIssuer | Cause::WrongSignature => TlsFailure::ServerNotTrusted,
-                Cause::Other => TlsFailure::ServerCertificateInvalid,
+                RejectionCause::UnknownIssuer | RejectionCause::WrongSignature => TlsFailure::ServerNotTrusted,
+                RejectionCause::Other => TlsFailure::ServerCertificateInvalid,
             }
         }
         Error::InvalidCertificate(_) => TlsFailure::ServerCertificateInvalid,
@@ -130,16 +130,16 @@ pub(super) fn failure(error: &io::Error) -> Option<TlsFailure> {
     Some(failure)
 }
 
-pub(super) const fn peer(role: Role) -> &'static str {
+pub(super) const fn role_name(role: PeerRole) -> &'static str {
     match role {
-        Role::Client => "client",
-        Role::Server => "server",
+        PeerRole::Client => "client",
+        PeerRole::Server => "server",
     }
 }
 
 /// Why a handshake with a peer failed.
-pub(super) fn handshake(error: &io::Error, role: Role) -> String {
-    let peer = peer(role);
+pub(super) fn handshake_message(error: &io::Error, role: PeerRole) -> String {
+    let peer = role_name(role);
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
     let Some(tls) = tls else {
         return match error.kind() {
@@ -159,14 +159,14 @@ pub(super) fn handshake(error: &io::Error, role: Role) -> String {
              none if its CA is not in this node's truststore)"
                 .to_owned()
         }
-        Error::AlertReceived(alert) => alerted(peer, *alert),
+        Error::AlertReceived(alert) => alert_message(peer, *alert),
         Error::PeerIncompatible(
             PeerIncompatible::NoCipherSuitesInCommon
             | PeerIncompatible::NoSignatureSchemesInCommon
             | PeerIncompatible::NoKxGroupsInCommon,
-        ) => no_suite(peer),
+        ) => no_common_suite_message(peer),
         // From the server side of rustls, when no key fits the cipher suites of both.
-        Error::General(text) if text == "no server certificate chain resolved" => no_suite(peer),
+        Error::General(text) if text == "no server certificate chain resolved" => no_common_suite_message(peer),
         Error::PeerIncompatible(
             PeerIncompatible::Tls12NotOffered
             | PeerIncompatible::Tls12NotOfferedOrEnabled
@@ -195,14 +195,14 @@ fn is_about_certificate(alert: AlertDescription) -> bool {
     )
 }
 
-fn no_suite(peer: &str) -> String {
+fn no_common_suite_message(peer: &str) -> String {
     format!(
         "the {peer} and this node have no cipher suite in common that is compatible with the \
         server's key"
     )
 }
 
-fn alerted(peer: &str, alert: AlertDescription) -> String {
+fn alert_message(peer: &str, alert: AlertDescription) -> String {
     use AlertDescription as A;
     match alert {
         _ if is_about_certificate(alert) => {
@@ -218,7 +218,7 @@ fn alerted(peer: &str, alert: AlertDescription) -> String {
 
 /// The role of the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum PeerRole {
     Client,
     Server,
 }

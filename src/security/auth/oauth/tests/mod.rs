@@ -188,7 +188,7 @@ fn own_tokens_match_kafka() {
 #[test]
 fn login_fails_after_three_invalid_tokens() {
     let mut exchange = validator("unsecured", "{}", "{}", "").unwrap().start();
-    let message = super::message::first("invalid", &BTreeMap::new());
+    let message = super::message::client_first_message("invalid", &BTreeMap::new());
     let goes_on = [(); 4].map(|()| exchange.step(&message, Timestamp(0)).is_ok());
     assert_eq!(goes_on, [true, true, true, false]);
 }

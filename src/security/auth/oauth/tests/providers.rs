@@ -42,14 +42,14 @@ fn login(keys: &str, token: &str) -> Result<String, String> {
     let keys = Arc::new(KeySet::parse(keys.as_bytes()).map_err(|error| error.to_string())?);
     validator.key_source().unwrap().keys.store(keys);
     let (mut exchange, now) = (validator.start(), Timestamp(1_800_000_000_000));
-    let step = exchange.step(&message::first(token, &Texts::new()), now);
+    let step = exchange.step(&message::client_first_message(token, &Texts::new()), now);
     match step.map_err(|error| error.to_string())? {
         ServerStep::Done(_, login) => {
             let end = login.expires_at.unwrap().0;
             Ok(format!("{} until {end}", login.principal.name))
         }
         _ => Err(exchange
-            .step(message::ACKNOWLEDGE, now)
+            .step(message::REJECTION_ACK, now)
             .unwrap_err()
             .to_string()),
     }

@@ -65,7 +65,7 @@ impl Credentials for Store {
 }
 
 fn server(mechanism: ScramMechanism, store: Store) -> Server {
-    Server::new(mechanism, Arc::new(store), Arc::new(Decoys::new()))
+    Server::new(mechanism, Arc::new(store), Arc::new(DecoySalts::new()))
 }
 
 /// The messages of one exchange in Java.
@@ -221,7 +221,7 @@ fn login_rejected_when_user_or_password_is_wrong() {
 
 #[test]
 fn unknown_user_always_gets_the_same_salt() {
-    let decoys = Arc::new(Decoys::new());
+    let decoys = Arc::new(DecoySalts::new());
     let salt = |mechanism, user: &str| {
         let server = Server::new(mechanism, Arc::new(ANN), Arc::clone(&decoys));
         let first = format!("n,,n={user},r=x");
@@ -345,7 +345,7 @@ fn extensions_are_part_of_the_proof() {
     let challenge = ServerFirst::parse(&challenge).unwrap();
     let last = format!("c=biws,r={},zz=1,a=2", challenge.nonce);
     let salted = mechanism.salted(b"secret", &challenge.salt, challenge.iterations);
-    let text = signed(first, challenge.text, &last);
+    let text = auth_message(first, challenge.text, &last);
     let signature = mechanism.hmac(&mechanism.keys(&salted).stored, &text);
     let proof = xor(&mechanism.hmac(&salted, b"Client Key"), &signature);
     let last = format!("{last},p={}", messages::encode(&proof));

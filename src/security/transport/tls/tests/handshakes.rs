@@ -10,7 +10,7 @@ async fn both_sides_of_a_handshake_run_aside() {
     let tls = load(&pem("server.pem", "ca.pem", &[]));
     let (accepted, mut connected) = sockets().await;
     connected
-        .write_all(&[super::super::HANDSHAKE])
+        .write_all(&[super::super::HANDSHAKE_RECORD_TYPE])
         .await
         .unwrap();
     connected.shutdown().await.unwrap();

@@ -1,7 +1,7 @@
 //! Comparison with Java's results in `fixtures/tls/*.tsv` (Kafka 4.4.0 on JDK 17).
 
 use super::*;
-use crate::pki::{Name, Naming};
+use crate::pki::{Name, SubjectFormat};
 use crate::transport::tls::rules::Rules;
 
 /// The lines of a table. The last column is Java's result.
@@ -61,7 +61,7 @@ fn subjects_written_like_java() {
         let bytes: Vec<_> = bytes.collect();
         let name = Name::parse(&bytes).expect(&der);
         let expected: String = serde_json::from_str(&expected).unwrap();
-        assert_eq!(name.text(Naming::Jdk17), expected, "{der}");
+        assert_eq!(name.text(SubjectFormat::Jdk17), expected, "{der}");
     }
 }
 

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::*;
-use crate::transport::tls::words::Role;
+use crate::transport::tls::words::PeerRole;
 use kraftd_config::Severity;
 
 const HOST: &str = "node1.kafka.test";
@@ -140,7 +140,7 @@ async fn connect(server: &[Texts], client: &[Texts], host: &str) -> Result<(), S
 }
 
 /// The verdict on a peer that kraftd cannot play, because it cannot use the key.
-fn judge(row: &[String; 7], role: Role) -> Result<(), String> {
+fn judge(row: &[String; 7], role: PeerRole) -> Result<(), String> {
     let (tls, _) = node(&[keys(&CHAINS[0]), trust(row)], HOST)?;
     let chain = parts(&row[2]).map(|it| CertificateDer::from(STANDARD.decode(it).unwrap()));
     let chain: Vec<_> = chain.collect();
@@ -169,7 +169,7 @@ async fn chains_get_the_verdict_of_java_or_a_listed_reason() {
                 connect(&peer, &judging, host).await,
                 connect(&requiring, &peer, HOST).await,
             ],
-            Err(_) => [judge(row, Role::Server), judge(row, Role::Client)],
+            Err(_) => [judge(row, PeerRole::Server), judge(row, PeerRole::Client)],
         };
         let reason = reason(&STRICTER_CHAINS, name);
         for (verdict, java) in verdicts.iter().zip(java) {
@@ -260,7 +260,7 @@ fn damaged_chains_are_rejected() {
     let intact = Vec::from_iter(parts(&row.unwrap()[2]).map(|it| STANDARD.decode(it).unwrap()));
     let check = |chain: &[Vec<u8>]| {
         let [own, other] = [0, 1].map(|at| CertificateDer::from(chain[at].as_slice()));
-        let verdict = trust.check(&own, &[other], UnixTime::now(), Role::Server, None);
+        let verdict = trust.check(&own, &[other], UnixTime::now(), PeerRole::Server, None);
         verdict.map_err(|rejection| rejection.why)
     };
     assert_eq!(check(&intact), Ok(()));

@@ -21,11 +21,11 @@ use rustls::server::danger::ClientCertVerifier as _;
 
 use super::draft::{Der, HOST};
 use super::*;
-use crate::pki::{Certificate, Naming};
-use crate::transport::tls::principals::Principals;
+use crate::pki::{Certificate, SubjectFormat};
+use crate::transport::tls::principals::PrincipalMapper;
 use crate::transport::tls::rules::Rules;
-use crate::transport::tls::trust::Trust;
-use crate::transport::tls::verify::{Clients, Servers};
+use crate::transport::tls::trust::Truststore;
+use crate::transport::tls::verify::{ClientVerifier, ServerVerifier};
 use generate::{Case, Kind, generate};
 
 const ADDRESS: &str = "10.1.2.3";
@@ -140,12 +140,12 @@ fn judge(case: &Case, now: UnixTime) -> [Result<(), String>; 3] {
     let [chain, trusted] = [&case.chain, &case.trusted]
         .map(|all| Vec::from_iter(all.iter().cloned().map(CertificateDer::from)));
     let algorithms = default_provider().signature_verification_algorithms;
-    let trust = Arc::new(Trust::new(&trusted, algorithms, false));
-    let servers = Servers {
+    let trust = Arc::new(Truststore::new(&trusted, algorithms, false));
+    let servers = ServerVerifier {
         trust: Arc::clone(&trust),
         checks_host: true,
     };
-    let clients = Clients {
+    let clients = ClientVerifier {
         trust,
         is_required: true,
     };
@@ -205,8 +205,8 @@ fn no_chain_gets_more_than_from_java() {
 }
 
 fn compare(cases: &[Case], verdicts: &[[Verdict; 2]], now: UnixTime) {
-    let principals = [Naming::Jdk17, Naming::Jdk25]
-        .map(|naming| Principals::new(Rules::parse("DEFAULT").unwrap(), naming));
+    let principals = [SubjectFormat::Jdk17, SubjectFormat::Jdk25]
+        .map(|naming| PrincipalMapper::new(Rules::parse("DEFAULT").unwrap(), naming));
     let (mut wrong, mut counts) = (Vec::new(), BTreeMap::<String, usize>::new());
     for (number, (case, both)) in cases.iter().zip(verdicts).enumerate() {
         let mut count = |what: &str| {
@@ -226,7 +226,7 @@ fn compare(cases: &[Case], verdicts: &[[Verdict; 2]], now: UnixTime) {
             }
         }
         for (principals, java) in principals.iter().zip(both).filter(|_| own[0].is_ok()) {
-            let name = principals.of_client(&case.chain[0]).unwrap();
+            let name = principals.client_principal(&case.chain[0]).unwrap();
             if name != java.principal {
                 fail(format!("{name:?} instead of {:?}", java.principal));
             }
