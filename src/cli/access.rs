@@ -12,14 +12,14 @@ use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::access::{self, ClientIntent, Operation, Question, Resource};
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, Wanted};
+use super::collect::{Collector, CollectOptions};
 use super::report;
 use super::terminal::Text;
 use crate::inspection::source::observation::{Doubt, Observation};
 
 /// Without `--all`, the most notes that are printed below the answer. The lines about assumptions
 /// are always printed, and do not count.
-const LINES_SHOWN: usize = 20;
+const NOTES_SHOWN_MAX: usize = 20;
 
 pub(super) const JSON: &str = "\
 kraftd access --json: one object
@@ -117,10 +117,10 @@ impl ResourceArgs {
 }
 
 /// Reads the cluster's metadata. Fails if its ACLs are hidden from this principal.
-fn observe(source: &SourceArgs) -> anyhow::Result<Observation> {
-    let wanted = Wanted {
+fn read_cluster_with_acls(source: &SourceArgs) -> anyhow::Result<Observation> {
+    let wanted = CollectOptions {
         history: true,
-        ..Wanted::default()
+        ..CollectOptions::default()
     };
     let seen = Collector::new(source, wanted).observe_metadata()?;
 
@@ -166,26 +166,26 @@ pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
         allows_without_acl: args.allow_if_no_acl,
     };
 
-    let answer = observe(&args.source)?.access(&question);
+    let answer = read_cluster_with_acls(&args.source)?.access(&question);
     let text = if args.json {
         format!("{}\n", answer.json())
     } else {
-        text(args, &answer)
+        format_answer(args, &answer)
     };
     let code = match answer.allowed {
         Some(true) => 0,
         Some(false) => 2,
         None => 3,
     };
-    Ok(report::print_found(code, text))
+    Ok(report::print_result(code, text))
 }
 
-fn text(args: &AccessArgs, answer: &access::Answer) -> String {
+fn format_answer(args: &AccessArgs, answer: &access::Answer) -> String {
     let notes = &answer.notes;
     let shown = if args.all {
         notes.len()
     } else {
-        LINES_SHOWN.min(notes.len())
+        NOTES_SHOWN_MAX.min(notes.len())
     };
     let more =
         (shown < notes.len()).then(|| format!("... and {} more (--all).", notes.len() - shown));

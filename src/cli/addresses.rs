@@ -1,4 +1,5 @@
-//! The options that name a cluster or its files. `Remote` does the IO that they describe.
+//! The options that name a cluster or its files. `Remote` connects to that cluster, or reads those
+//! files.
 
 use std::path::{Path, PathBuf};
 

@@ -26,7 +26,7 @@ use crate::inspection::source::origin::Origin;
 
 /// The node id in a backup. No controller has it, so an unpacked backup cannot start as a voter
 /// that forgot its vote.
-const NODE_ID: NodeId = NodeId(i32::MAX);
+const BACKUP_NODE_ID: NodeId = NodeId(i32::MAX);
 
 /// Arguments of `backup`.
 #[derive(Debug, Args)]
@@ -67,14 +67,14 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 
     let remote = Remote::new(&args.fetch);
     let origin = remote.open(source.map(PathBuf::as_path), false);
-    let origin = origin.map_err(|failure| remote.without_log("A backup", failure))?;
+    let origin = origin.map_err(|failure| remote.explain_missing_log("A backup", failure))?;
 
-    let is_stream = path::is_stream(file);
+    let is_stdout = path::is_stdio(file);
     let given_id = args.fetch.cluster_id.as_deref();
-    let (cluster_id, past) = if is_stream {
-        stream(origin, given_id)?
+    let (cluster_id, past) = if is_stdout {
+        write_to_stdout(origin, given_id)?
     } else {
-        write(&origin, given_id, file)?
+        write_to_file(&origin, given_id, file)?
     };
 
     if is_drill_id(&cluster_id) {
@@ -88,7 +88,7 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
         let metadata = verified::summary_json(&past);
         json!({"file": name, "clusterId": cluster_id, "metadata": metadata}).to_string()
     } else {
-        let name = OneLine(if is_stream { "the backup" } else { &name });
+        let name = OneLine(if is_stdout { "the backup" } else { &name });
         let summary = verified::summary(&past);
         if past.is_partial() {
             format!("Wrote {name}, without the tagged fields that kraftd does not know: {summary}")
@@ -96,11 +96,11 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
             format!("Wrote and verified {name}: {summary}")
         }
     };
-    let printed = if is_stream {
+    let printed = if is_stdout {
         // The report on stderr is the result, so no error document may follow it.
         json_error::cancel();
         if args.json || past.is_partial() || STDERR.is_terminal {
-            report::complain(&line);
+            report::eprint_plain(&line);
         }
         ExitCode::SUCCESS
     } else {
@@ -111,16 +111,16 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 
 /// Rejects invalid arguments before any work.
 fn check_arguments(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
-    source.map(path::named).transpose().context("SOURCE")?;
+    source.map(path::reject_stdio).transpose().context("SOURCE")?;
 
-    let is_stream = path::is_stream(file);
-    if is_stream && STDOUT.is_terminal {
+    let is_stdout = path::is_stdio(file);
+    if is_stdout && STDOUT.is_terminal {
         bail!(
             "stdout is a terminal, which would damage the backup: redirect it, and run docker or \
              kubectl without -t"
         );
     }
-    if !is_stream && file.symlink_metadata().is_ok() {
+    if !is_stdout && file.symlink_metadata().is_ok() {
         let name = file.display();
         bail!("{name} exists already: pass the path of a new file, or - for stdout");
     }
@@ -129,10 +129,10 @@ fn check_arguments(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> 
 
 /// Writes the backup to a temporary file, verifies it, and only then copies it to stdout. Returns
 /// the cluster id and the metadata in the backup.
-fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, Past)> {
+fn write_to_stdout(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, Past)> {
     let dir = archive::temporary_dir()?;
     let file = dir.path().join("backup");
-    let written = write(&origin, cluster_id, &file)?;
+    let written = write_to_file(&origin, cluster_id, &file)?;
 
     let copy = || -> io::Result<()> {
         let mut backup = File::open(file)?;
@@ -163,7 +163,7 @@ fn stream(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, P
 }
 
 /// Writes the backup to `file`. Returns the cluster id and the metadata in the file.
-fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Result<(String, Past)> {
+fn write_to_file(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Result<(String, Past)> {
     let past = past::load(origin, None)?;
     past::print_notes(&past);
     if past.lacks_records {
@@ -181,15 +181,15 @@ fn write(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Resu
             epoch: at.epoch,
         },
         time: at.time,
-        quorum: &verified::quorum(origin, &past)?,
+        quorum: &verified::read_quorum(origin, &past)?,
         emit_records: &|sink| drop(past.image.emit(&mut verified::with_progress(&past, sink))),
     };
     let cluster_id = verified::cluster_id(past.cluster.as_deref(), cluster_id)?;
-    let identity = MetaProperties::new(cluster_id.clone(), NODE_ID, random_id());
+    let identity = MetaProperties::new(cluster_id.clone(), BACKUP_NODE_ID, random_id());
 
     let dir = archive::temporary_dir()?;
     content.write(dir.path(), &identity)?;
-    timeout::lift();
-    archive::pack(dir.path(), file, verified::check)?;
+    timeout::disable();
+    archive::pack(dir.path(), file, verified::verify_log_dir)?;
     Ok((cluster_id, past))
 }

@@ -18,10 +18,10 @@ use kraftd_network::client::brokers::{answering_brokers, closed_brokers};
 use serde_json::json;
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, Extent, Wanted, denial, findings_of_quorum, now};
+use super::collect::{Collector, Extent, CollectOptions, denial_finding, findings_of_quorum, now};
 use super::report;
 use super::terminal::Text;
-use super::wait::{self, TimeLimit, Wait};
+use super::wait::{self, TimeLimit, RetryTimer};
 use crate::inspection::source::observation::Observation;
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -39,7 +39,7 @@ kraftd can-stop --json: the document of /api/v1/can-stop
 ";
 
 /// `--wait` gives up once all followers that it waits for have been stuck for this long.
-const STUCK_WAIT: Duration = Duration::from_secs(60);
+const STUCK_FOLLOWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Arguments of `can-stop`.
 #[derive(Debug, Args)]
@@ -83,7 +83,7 @@ pub(super) struct CanStopArgs {
 }
 
 pub(super) fn run(args: &CanStopArgs) -> anyhow::Result<ExitCode> {
-    let wanted = Wanted {
+    let wanted = CollectOptions {
         history: false,
         proof: true,
         min_isr: args.min_isr,
@@ -97,7 +97,7 @@ pub(super) fn run(args: &CanStopArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// The answer "Unknown". `is_final` means that waiting cannot change it.
-fn unknown(is_final: bool, lines: Vec<String>) -> Answer {
+fn unknown_answer(is_final: bool, lines: Vec<String>) -> Answer {
     let mut answer = Answer::unknown(lines);
     answer.is_final = is_final;
     answer
@@ -105,7 +105,7 @@ fn unknown(is_final: bool, lines: Vec<String>) -> Answer {
 
 /// Observes the cluster. Fails if the principal may not even look up the cluster id, and no broker
 /// has supplied the metadata either.
-fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
+fn observe_cluster(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
     let seen = collector.observe()?;
     let source = &seen.cluster.source;
     match &source.log_read_failure {
@@ -117,10 +117,10 @@ fn observe(collector: &mut Collector<'_>) -> Result<Observation, Failure> {
 /// Returns the answer "Unknown" with its reasons if the metadata is missing or outdated, or if the
 /// principal may not read the leader's report. Returns `None` if the effect of the stop can be
 /// predicted.
-fn without_forecast(seen: &Observation) -> Option<Answer> {
+fn unknown_if_unpredictable(seen: &Observation) -> Option<Answer> {
     let facts = &seen.cluster;
     let source = &facts.source;
-    let denied = || denial(facts).map(|found| format!("{} {}", found.text, found.advice));
+    let denied = || denial_finding(facts).map(|found| format!("{} {}", found.text, found.advice));
     let of_quorum = lacks_leader(facts).then(|| {
         let findings = findings_of_quorum(facts).into_iter();
         let mut lines = Vec::from_iter(findings.map(|found| found.text));
@@ -129,14 +129,14 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
     });
 
     match &source.kind {
-        SourceKind::Log | SourceKind::Files { .. } => Some(unknown(true, vec![denied()?])),
+        SourceKind::Log | SourceKind::Files { .. } => Some(unknown_answer(true, vec![denied()?])),
         SourceKind::Brokers(view) => {
             let lack = view.why_outdated()?;
             let lines = match of_quorum {
                 Some(lines) if !view.is_quorum_hidden() => lines,
                 _ => vec![lack.text, lack.advice.to_owned()],
             };
-            Some(unknown(lack.is_permanent, lines))
+            Some(unknown_answer(lack.is_permanent, lines))
         }
         SourceKind::Nothing => {
             let failure = source.log_read_failure.as_ref();
@@ -146,14 +146,14 @@ fn without_forecast(seen: &Observation) -> Option<Answer> {
                 .chain(denied());
             let mut lines = of_quorum.unwrap_or_else(|| lines.collect());
             lines.extend(source.broker_failure().iter().map(|why| format!("{why}.")));
-            Some(unknown(wait::is_metadata_barred(facts), lines))
+            Some(unknown_answer(wait::is_metadata_inaccessible(facts), lines))
         }
     }
 }
 
 /// Samples the brokers, and adds the sick brokers, log end offsets and disk space to the
 /// observation, as far as the answer depends on them.
-fn watch_brokers(
+fn sample_brokers(
     collector: &mut Collector<'_>,
     seen: Observation,
     question: Question<'_>,
@@ -177,7 +177,7 @@ fn watch_brokers(
 }
 
 /// Looks at the cluster once, and answers the question.
-fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, Failure> {
+fn check_once(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, Failure> {
     let ids = Vec::from_iter(args.node.iter().copied().map(NodeId));
     let question = Question {
         nodes: (args.rack.as_deref()).map_or(Nodes::Ids(&ids), Nodes::Rack),
@@ -195,14 +195,14 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
         return Ok(Answer::unknown(Vec::from_iter(lines)));
     }
 
-    let seen = observe(collector)?;
-    if let Some(answer) = without_forecast(&seen) {
+    let seen = observe_cluster(collector)?;
+    if let Some(answer) = unknown_if_unpredictable(&seen) {
         return Ok(answer);
     }
 
     // A long watch reads the cluster again, so the new observation needs the same check.
-    let mut seen = watch_brokers(collector, seen, question)?;
-    let answer = without_forecast(&seen).map_or_else(|| seen.can_stop(question), Ok)?;
+    let mut seen = sample_brokers(collector, seen, question)?;
+    let answer = unknown_if_unpredictable(&seen).map_or_else(|| seen.can_stop(question), Ok)?;
     if answer.reply != Reply::Yes {
         return Ok(answer);
     }
@@ -210,7 +210,7 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
     // Whatever the metadata says, a broker whose port is closed must not count as running, and one
     // that answers must not count as stopped.
     let image = seen.image();
-    let unasked_brokers = Vec::from_iter(unasked_servers(&seen, &answer));
+    let unasked_brokers = Vec::from_iter(unqueried_fenced_brokers(&seen, &answer));
     let probes = async { tokio::join!(closed_brokers(image), answering_brokers(&unasked_brokers)) };
     let (closed, answering) = super::network::block_on(probes)?;
     if closed.is_empty() && answering.is_empty() {
@@ -227,9 +227,10 @@ fn answer(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answer, F
     seen.can_stop(question)
 }
 
-/// The fenced brokers that are to stop, may still serve clients, and have got no query. A broker is
-/// left out if an active one has taken over its address, and would answer in its place.
-fn unasked_servers<'a>(seen: &'a Observation, answer: &Answer) -> impl Iterator<Item = &'a Broker> {
+/// The fenced brokers that are to stop and may still serve clients, but that this command has not
+/// queried. A broker is left out if an active one has taken over its address, and would answer in
+/// its place.
+fn unqueried_fenced_brokers<'a>(seen: &'a Observation, answer: &Answer) -> impl Iterator<Item = &'a Broker> {
     let image = seen.image();
     let is_unasked = |broker: &&Broker| {
         let facts = seen.cluster.brokers.get(&broker.id);
@@ -248,14 +249,14 @@ fn unasked_servers<'a>(seen: &'a Observation, answer: &Answer) -> impl Iterator<
 }
 
 fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Result<ExitCode> {
-    let mut wait = Wait::begin(args.wait);
+    let mut wait = RetryTimer::begin(args.wait);
     let mut has_waited = false;
     let mut stuck_since = None;
     let answer = loop {
         let attempt = now();
-        let answer = answer(args, &mut collector)?;
+        let answer = check_once(args, &mut collector)?;
         stuck_since = answer.is_stuck.then(|| stuck_since.unwrap_or(attempt));
-        let is_in_vain = stuck_since.is_some_and(|since| since.elapsed() > STUCK_WAIT);
+        let is_in_vain = stuck_since.is_some_and(|since| since.elapsed() > STUCK_FOLLOWER_TIMEOUT);
 
         // The broker of --bootstrap-server may be the one that the command has waited for.
         if answer.is_final && has_waited && collector.remote.forget_broker_failure() {
@@ -285,13 +286,13 @@ fn print_answer(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Res
         out.out.into()
     };
     let code = [0, 2, 3][answer.reply as usize];
-    Ok(report::print_found(code, text))
+    Ok(report::print_result(code, text))
 }
 
 fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Result<ExitCode> {
-    let seen = observe(&mut collector)?;
+    let seen = observe_cluster(&mut collector)?;
     let view = seen.cluster.source.broker_view();
-    let doubt = without_forecast(&seen)
+    let doubt = unknown_if_unpredictable(&seen)
         .map(|answer| answer.lines.join(" "))
         .or_else(|| seen.why_no_stop())
         .or_else(|| Some(view?.why_topics_hidden(seen.image())?.text));
@@ -320,5 +321,5 @@ fn print_waves(args: &CanStopArgs, mut collector: Collector<'_>) -> anyhow::Resu
         "each line lists nodes that can restart together; before each wave, run `kraftd can-stop \
          --wait --node IDS`",
     );
-    Ok(report::print_found(0, text))
+    Ok(report::print_result(0, text))
 }

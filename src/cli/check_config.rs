@@ -12,9 +12,9 @@ use super::configuration;
 use crate::inspection::http::RuleFile;
 
 /// The exit code if there are no errors, and no warnings with `--strict`.
-pub(super) const FINE: u8 = 0;
+pub(super) const EXIT_VALID: u8 = 0;
 /// The exit code if kraftd would not start with the file, or there are warnings with `--strict`.
-const FOUND: u8 = 2;
+const EXIT_FINDINGS: u8 = 2;
 
 /// Checks the file at `path` with `overrides`, like a start, and prints the findings, errors first,
 /// and a summary. Returns the exit code.
@@ -30,7 +30,7 @@ pub(super) fn check_config(
     out: &mut dyn Write,
 ) -> io::Result<u8> {
     let (mut reviewed, _) = configuration::review(path, &Override::of_arguments(overrides));
-    let misplaced = reviewed.config.as_ref().and_then(misplaced_directory);
+    let misplaced = reviewed.config.as_ref().and_then(check_log_dir_placement);
     kraftd_config::add_further(&mut reviewed.findings, Vec::from_iter(misplaced));
     let (mut findings, starts) = match reviewed.finish() {
         Ok(loaded) => ([loaded.warnings, loaded.notes].concat(), true),
@@ -47,10 +47,10 @@ pub(super) fn check_config(
     print(path, &findings, starts, out)?;
 
     let fails = !starts || (strict && count_warnings(&findings) > 0);
-    Ok(if fails { FOUND } else { FINE })
+    Ok(if fails { EXIT_FINDINGS } else { EXIT_VALID })
 }
 
-fn misplaced_directory(config: &Config) -> Option<Finding> {
+fn check_log_dir_placement(config: &Config) -> Option<Finding> {
     let fault = presence::check_placement(&config.metadata_log_dir, &config.log_dirs).err()?;
     let key = if config.log_dirs.contains(&fault.path) {
         "log.dirs"
@@ -150,16 +150,16 @@ mod tests {
     #[test]
     fn valid_file_exits_with_0_even_when_strict() {
         let (code, text) = check("", true, false);
-        assert_eq!(code, FINE, "{text}");
+        assert_eq!(code, EXIT_VALID, "{text}");
         assert!(text.ends_with("kraftd starts with this config, 0 errors, 0 warnings\n"));
     }
 
     #[test]
     fn warnings_fail_only_when_strict() {
         let open = "listeners=CONTROLLER://:9093\n";
-        assert_eq!(check(open, false, false).0, FINE);
+        assert_eq!(check(open, false, false).0, EXIT_VALID);
         let (code, text) = check(open, true, false);
-        assert_eq!(code, FOUND);
+        assert_eq!(code, EXIT_FINDINGS);
         assert!(text.contains("warning     listeners=CONTROLLER://:9093: CONTROLLER is PLAINTEXT"));
     }
 
@@ -176,7 +176,7 @@ mod tests {
                  ssl.truststore.type=PEM\nssl.truststore.location={files}/other-ca.pem\n"
             );
             let (code, text) = check(&more, false, false);
-            assert_eq!(code, FINE, "{text}");
+            assert_eq!(code, EXIT_VALID, "{text}");
             text
         };
         assert!(text("TLS,PLAIN").contains("reject this node as a server"));
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn errors_listed_first_and_exit_with_2() {
         let (code, text) = check("a.b=1\nauthorizer.class.name=X\nnode.id=-1\n", false, false);
-        assert_eq!(code, FOUND);
+        assert_eq!(code, EXIT_FINDINGS);
         let labels: Vec<_> = text
             .lines()
             .filter_map(|line| line.split(' ').next())
@@ -232,7 +232,7 @@ mod tests {
     fn json_has_the_line_of_a_name_that_may_be_a_secret() {
         let (code, text) = check("ssl.key.passwordhush\n", false, true);
         let document: serde_json::Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(code, FINE);
+        assert_eq!(code, EXIT_VALID);
         assert_eq!(document["findings"][0]["severity"], "warning");
         assert_eq!(document["findings"][0]["key"], "line 7");
         assert!(!text.contains("hush"), "{text}");
@@ -276,6 +276,6 @@ mod tests {
         std::fs::write(&path, VALID).unwrap();
         let overrides: Vec<String> = shipped.lines().map(str::to_owned).collect();
         let code = check_config(&path, &overrides, true, false, &mut io::sink());
-        assert_eq!(code.unwrap(), FINE);
+        assert_eq!(code.unwrap(), EXIT_VALID);
     }
 }

@@ -19,14 +19,14 @@ pub(super) fn load(path: &Path, overrides: &[Override]) -> Result<(Loaded, Login
     Ok((loaded, logins))
 }
 
-/// Runs all checks. A refusal does not end them, so that one run reports all findings.
+/// Runs all checks of the config. An error does not end them, so that one run reports all findings.
 pub(super) fn review(path: &Path, overrides: &[Override]) -> (Reviewed, Option<Logins>) {
     let mut reviewed = kraftd_config::review(Purpose::Start, path, overrides);
     let Some(config) = &reviewed.config else {
         return (reviewed, None);
     };
 
-    if let Some(refusal) = migration::refusal(config) {
+    if let Some(refusal) = migration::check_zk_migration(config) {
         // The Java controller still needs the properties that these warnings would remove.
         let findings = &mut reviewed.findings;
         findings.retain(|finding| finding.refuses() || !finding.key.starts_with("zookeeper."));

@@ -31,7 +31,8 @@ pub(super) fn closing_advice(failure: Option<FailureKind>) -> Option<String> {
     let all = Vec::from_iter(sources.command_config.iter().chain(&sources.broker_config));
     let rejected = Vec::from_iter(all.iter().filter(|source| source.is_rejected()));
 
-    // A missing permission is the error of a principal, which the user knows by its client config.
+    // Permissions belong to a principal, so after a denial, name the client config that has its
+    // credentials.
     let is_denied = matches!(failure, Some(FailureKind::Denied | FailureKind::Hidden));
     if is_denied && rejected.is_empty() && !all.is_empty() {
         let names = Vec::from_iter(all.iter().map(ToString::to_string));
@@ -43,5 +44,5 @@ pub(super) fn closing_advice(failure: Option<FailureKind>) -> Option<String> {
         NamedBy::Flag(_) | NamedBy::Variable(_) => None,
     })?;
     let files = Vec::from_iter(rejected.iter().map(|source| source.file.as_path()));
-    profile::renewal::advice(name, &files)
+    profile::renewal::save_again_advice(name, &files)
 }

@@ -9,7 +9,7 @@ use kraftd_storage::reader::Target;
 
 use super::addresses::FetchArgs;
 use super::past::{self, At, Past};
-use super::remote::{Remote, files};
+use super::remote::{Remote, file_source};
 use super::{path, report};
 use crate::inspection::source::origin::Origin;
 use crate::inspection::source::past::Start;
@@ -66,13 +66,13 @@ pub(super) fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     let paths = args.source.iter().chain(&args.other);
     // Argument validation guarantees one or two sources.
     let mut origins = paths
-        .map(|path| files(path))
+        .map(|path| file_source(path))
         .collect::<Result<Vec<_>, _>>()?;
     origins.extend(cluster);
     let first = &origins[0];
     let second = &origins[origins.len() - 1];
 
-    let before = load_first(first, args.from)?;
+    let before = load_older_state(first, args.from)?;
     let after = past::load(second, args.to)?;
     print_notes(&before, &after);
 
@@ -87,8 +87,8 @@ pub(super) fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
     Ok(past::exit_code(printed, &[&before, &after]))
 }
 
-/// The image at `from`; for a time before the history, the oldest one.
-fn load_first(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
+/// Loads the image at `from`, or the oldest image if that time is before the start of the log.
+fn load_older_state(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
     let failure = match past::load(origin, from) {
         Ok(past) => return Ok(past),
         Err(failure) => failure,

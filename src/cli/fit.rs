@@ -9,15 +9,15 @@ use textwrap::core::{Word, display_width};
 use textwrap::wrap_algorithms::wrap_first_fit;
 
 /// The minimum width of a column of prose. Text in a narrower one is hard to read.
-pub(super) const COLUMN_MIN: usize = 30;
+pub(super) const COLUMN_WIDTH_MIN: usize = 30;
 /// Two spaces separate the columns of a line.
-const GAP: &str = "  ";
+const COLUMN_GAP: &str = "  ";
 
 /// The heading in a command's help whose next line is a shell command.
-pub(super) const EXAMPLE: &str = "Example:";
+pub(super) const EXAMPLE_HEADING: &str = "Example:";
 
 /// Wraps help, which may have colour codes. Examples stay whole, so that they can be pasted.
-pub(super) fn help(text: &str, width: usize) -> String {
+pub(super) fn wrap_help(text: &str, width: usize) -> String {
     let mut fitted = String::new();
     let mut is_example = false;
     for line in text.lines() {
@@ -27,7 +27,7 @@ pub(super) fn help(text: &str, width: usize) -> String {
             fitted += &wrap(line, continuation_column(line, width), width);
         }
         fitted.push('\n');
-        is_example = line == EXAMPLE;
+        is_example = line == EXAMPLE_HEADING;
     }
     fitted
 }
@@ -52,7 +52,7 @@ pub(super) fn wrap(line: &str, indent: usize, width: usize) -> String {
 /// Breaks `line` at spaces into parts that fit the given widths. Each part keeps the spaces at its
 /// end. A word or a command in backticks is never split.
 pub(super) fn break_line(line: &str, first_width: usize, later_width: usize) -> Vec<String> {
-    let words = Vec::from_iter(words(line).into_iter().map(|text| {
+    let words = Vec::from_iter(split_words(line).into_iter().map(|text| {
         // textwrap adds a word's `penalty` to its width when the word ends a line. Setting it to a
         // cell's padding makes all rows of a table break at the same column.
         let mut word = Word::from(text);
@@ -70,12 +70,12 @@ pub(super) fn break_line(line: &str, first_width: usize, later_width: usize) -> 
 
 /// Removes the spaces that separate `text` from the next cell or word, but not a cell's padding.
 fn without_gap(text: &str) -> &str {
-    text.strip_suffix(GAP).unwrap_or_else(|| text.trim_end())
+    text.strip_suffix(COLUMN_GAP).unwrap_or_else(|| text.trim_end())
 }
 
 /// Splits `line` into words, each with the spaces after it. The indentation belongs to the first
 /// word. A command in backticks counts as one word.
-fn words(line: &str) -> Vec<&str> {
+fn split_words(line: &str) -> Vec<&str> {
     let mut words = Vec::new();
     let mut start = 0;
     let mut is_command = false;
@@ -97,9 +97,9 @@ fn words(line: &str) -> Vec<&str> {
 fn continuation_column(line: &str, width: usize) -> usize {
     let mut chosen = line.len() - line.trim_start().len();
     let mut column = 0;
-    for word in words(line) {
+    for word in split_words(line) {
         column += display_width(word);
-        if word.ends_with(GAP) && column + COLUMN_MIN <= width {
+        if word.ends_with(COLUMN_GAP) && column + COLUMN_WIDTH_MIN <= width {
             chosen = column;
         }
     }
@@ -107,14 +107,14 @@ fn continuation_column(line: &str, width: usize) -> usize {
 }
 
 /// A writer that escapes the control characters of each line, and wraps it for a terminal.
-pub(super) struct TextLines<'a> {
+pub(super) struct WrappingWriter<'a> {
     out: &'a mut dyn Write,
     width: Option<usize>,
     /// The start of a line whose end has not been written yet.
     pending: Vec<u8>,
 }
 
-impl<'a> TextLines<'a> {
+impl<'a> WrappingWriter<'a> {
     pub(super) fn new(out: &'a mut dyn Write, width: Option<usize>) -> Self {
         Self {
             out,
@@ -138,7 +138,7 @@ impl<'a> TextLines<'a> {
     }
 }
 
-impl Write for TextLines<'_> {
+impl Write for WrappingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(end) = memchr::memchr(b'\n', bytes) else {
             self.pending.extend_from_slice(bytes);
@@ -163,7 +163,7 @@ mod tests {
 
     fn written(text: &str, width: Option<usize>) -> String {
         let mut out = Vec::new();
-        let mut lines = TextLines::new(&mut out, width);
+        let mut lines = WrappingWriter::new(&mut out, width);
         lines.write_all(text.as_bytes()).unwrap();
         lines.flush().unwrap();
         String::from_utf8(out).unwrap()
@@ -174,7 +174,7 @@ mod tests {
         let example = "Example:\n  kraftd status --bootstrap-controller ctl-1:9093\n";
         let option = "  \u{1b}[1m--all\u{1b}[0m  List all partitions, topics and";
         assert_eq!(
-            help(&format!("{option} commands\n{example}"), 40),
+            wrap_help(&format!("{option} commands\n{example}"), 40),
             format!("{option}\n         commands\n{example}")
         );
     }

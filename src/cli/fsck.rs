@@ -20,7 +20,7 @@ use crate::inspection::source::origin::Origin;
 /// Exit code without findings. Notes are not findings.
 pub const SOUND: u8 = 0;
 /// Exit code with findings, including a torn tail.
-pub const FOUND: u8 = 2;
+pub const EXIT_FINDINGS: u8 = 2;
 
 /// Verifies the directory at `path` and prints the findings. Returns the exit code.
 ///
@@ -32,19 +32,19 @@ pub fn fsck(
     progress: &mut dyn FnMut(u64, u64),
     out: &mut dyn Write,
 ) -> anyhow::Result<u8> {
-    super::path::named(path)?;
+    super::path::reject_stdio(path)?;
     let origin = Origin::Files(path.into());
     let mut report =
         origin.read(|files| anyhow::Ok(verify::verify::<Metadata>(files, progress)?))?;
     report.path = path.to_path_buf();
-    report.findings.extend(stray_notes(path)?);
+    report.findings.extend(stray_partition_notes(path)?);
     let volume = super::path::volume_of_log_directory(path);
     report
         .findings
         .extend(volume.and_then(|volume| full_volume_note(path, volume)));
 
     let printed = if as_json {
-        writeln!(out, "{}", document(&report))
+        writeln!(out, "{}", report_json(&report))
     } else {
         print(&report, out)
     };
@@ -52,19 +52,19 @@ pub fn fsck(
 
     Ok(match report.verdict() {
         Severity::Note => SOUND,
-        _ => FOUND,
+        _ => EXIT_FINDINGS,
     })
 }
 
 /// Lists stray partition folders. They are only notes: a topic that was deleted while its broker
 /// was down leaves such folders too.
-fn stray_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
+fn stray_partition_notes(path: &Path) -> anyhow::Result<Vec<Finding>> {
     let found = strays::list(path)?;
     if found.is_empty() {
         return Ok(Vec::new());
     }
 
-    // The other findings say why the metadata cannot be read.
+    // An error in loading the metadata is ignored here, because the other findings report it.
     let past = Origin::Files(path.into()).load(None, &mut |_, _| ()).ok();
     let complete = past.filter(|past| !past.lacks_records);
     let image = complete.as_ref().map(|past| &past.image);
@@ -83,7 +83,7 @@ fn note(path: &Path, finding: &kraftd_diagnosis::Finding) -> Finding {
     Finding::note(finding.check.name(), path, what).with_advice(finding.advice.to_string())
 }
 
-const fn name(severity: Severity) -> &'static str {
+const fn severity_name(severity: Severity) -> &'static str {
     match severity {
         Severity::Note => "note",
         Severity::Torn => "torn",
@@ -130,7 +130,7 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
         let label = if finding.kind == FindingKind::NewerRelease {
             "newer"
         } else {
-            name(finding.severity)
+            severity_name(finding.severity)
         };
         write!(out, "{label:<5} ")?;
         // Many findings may have the same advice, so each advice is printed once.
@@ -176,12 +176,12 @@ fn print(report: &Report, out: &mut dyn Write) -> io::Result<()> {
     )
 }
 
-fn document(report: &Report) -> Value {
+fn report_json(report: &Report) -> Value {
     let (notes, findings): (Vec<&Finding>, _) = report
         .findings
         .iter()
         .partition(|finding| finding.severity == Severity::Note);
-    let rows = |findings: Vec<&Finding>| findings.into_iter().map(row).collect::<Vec<_>>();
+    let rows = |findings: Vec<&Finding>| findings.into_iter().map(finding_json).collect::<Vec<_>>();
 
     let log = &report.log;
     json!({
@@ -197,16 +197,16 @@ fn document(report: &Report) -> Value {
             "batches": log.batches,
             "records": log.records,
         },
-        "checkpoints": report.checkpoints.iter().map(checkpoint).collect::<Vec<_>>(),
+        "checkpoints": report.checkpoints.iter().map(checkpoint_json).collect::<Vec<_>>(),
         "findings": rows(findings),
         "notes": rows(notes),
         "leftOut": report.omitted_findings,
     })
 }
 
-fn row(finding: &Finding) -> Value {
+fn finding_json(finding: &Finding) -> Value {
     json!({
-        "severity": name(finding.severity),
+        "severity": severity_name(finding.severity),
         "check": finding.check,
         "file": finding.path.display().to_string(),
         "position": finding.position,
@@ -216,7 +216,7 @@ fn row(finding: &Finding) -> Value {
     })
 }
 
-fn checkpoint(checked: &CheckedCheckpoint) -> Value {
+fn checkpoint_json(checked: &CheckedCheckpoint) -> Value {
     json!({
         "file": checked.path.display().to_string(),
         "endOffset": checked.id.offset.0,
@@ -291,7 +291,7 @@ mod tests {
             .findings
             .extend(full_volume_note(Path::new("data"), volume));
         assert_eq!(report.verdict(), Severity::Note);
-        assert_eq!(document(&report)["notes"][0]["check"], "disk-filling");
+        assert_eq!(report_json(&report)["notes"][0]["check"], "disk-filling");
 
         let mut out = Vec::new();
         print(&report, &mut out).unwrap();
@@ -316,7 +316,7 @@ mod tests {
     #[test]
     fn finding_returns_2_and_names_place_and_advice() {
         let (code, text) = run(&damaged(), false);
-        assert_eq!(code, FOUND);
+        assert_eq!(code, EXIT_FINDINGS);
         let first = text.lines().next().unwrap();
         assert!(first.starts_with("rot   "), "{text}");
         for word in [LOG, "byte 174", "offset 3", "restore"] {
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn json_has_verdict_and_every_part_of_a_finding() {
         let (code, text) = run(&damaged(), true);
-        assert_eq!(code, FOUND);
+        assert_eq!(code, EXIT_FINDINGS);
         let document: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(document["verdict"], "rot");
         assert_eq!(document["inUse"], false);
@@ -379,7 +379,7 @@ mod tests {
             let dir = copy();
             std::fs::write(dir.path().join(name), bytes).unwrap();
             let (code, text) = run(&dir, false);
-            assert_eq!(code, FOUND, "{text}");
+            assert_eq!(code, EXIT_FINDINGS, "{text}");
             let about = |line: &&str| line.starts_with("wrong ") && line.contains(name);
             let line = text.lines().find(about).unwrap();
             assert_eq!(line.matches(advice).count(), 1, "{line}");

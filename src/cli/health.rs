@@ -21,7 +21,7 @@ use crate::runtime::clock::Clock;
 
 /// After a failed health check, the time limit for finding out which protocol the port speaks. That
 /// step is skipped if the health check itself took longer than this.
-const EXAMINE_TIMEOUT: Duration = Duration::from_secs(2);
+const PORT_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Arguments of `health`.
 #[derive(Debug, Args)]
@@ -44,7 +44,7 @@ pub(super) struct HealthArgs {
 /// Exits with 0 if the check passes, with 1 if it fails, and with 3 without a response.
 pub(super) fn run(args: &HealthArgs) -> anyhow::Result<ExitCode> {
     let check = if args.live { "live" } else { "ready" };
-    let body = request(args, check)?;
+    let body = request_health(args, check)?;
     let has_passed = body[check] == true;
 
     let line = if args.json {
@@ -55,20 +55,20 @@ pub(super) fn run(args: &HealthArgs) -> anyhow::Result<ExitCode> {
         let reason = OneLine(body["reason"].as_str().unwrap_or_default());
         format!("not {check}: {reason}\n")
     };
-    Ok(report::print_found(u8::from(!has_passed), line))
+    Ok(report::print_result(u8::from(!has_passed), line))
 }
 
-fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> {
+fn request_health(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> {
     let (settings, _) =
         kraftd_config::read_texts(args.command_config.as_deref(), &[]).map_err(|findings| {
             let lines = Vec::from_iter(findings.iter().map(ToString::to_string));
             anyhow!(lines.join("\n"))
         })?;
 
-    let variable = container::property(HTTP_LISTENER);
+    let variable = container::property_from_env(HTTP_LISTENER);
     let (source, listener) = match (&args.http, &variable) {
         (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),
-        (http, _) => ("--http", http.as_deref().unwrap_or(observe::HTTP_DEFAULT)),
+        (http, _) => ("--http", http.as_deref().unwrap_or(observe::DEFAULT_HTTP_ADDRESS)),
     };
     let (address, is_https) = Probe::address(listener).with_context(|| {
         format!("{source}: '{listener}' is not [http://|https://]HOST:PORT, such as [::1]:9404")
@@ -81,18 +81,19 @@ fn request(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::Value> 
         Err(error) => error,
     };
 
-    // A port that has been silent for so long would only delay the error further.
-    let is_silent = Duration::from_millis(clock.now().instant.0) > EXAMINE_TIMEOUT;
+    // If the health check has already waited this long, probing the port would only delay the
+    // error.
+    let is_silent = Duration::from_millis(clock.now().instant.0) > PORT_PROBE_TIMEOUT;
     let tls = is_https.then(|| Tls::client(&Scope::of(settings)).ok());
     let tls = tls.flatten();
     let own = Outgoing {
         tls,
         ..Outgoing::default()
     };
-    let examine = Port::examine(&address, &own, EXAMINE_TIMEOUT);
+    let examine = Port::examine(&address, &own, PORT_PROBE_TIMEOUT);
     let port = (!is_silent).then(|| network::block_on(examine).ok().flatten());
 
-    let message = match port.flatten().and_then(|port| mismatch(&port, is_https)) {
+    let message = match port.flatten().and_then(|port| diagnose_wrong_port(&port, is_https)) {
         Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
         None => format!("{error:#}; {}", fix_for(&error)),
     };
@@ -120,7 +121,7 @@ fn fix_for(error: &anyhow::Error) -> String {
 }
 
 /// What kind of port has responded, if that explains the failure, and the right address.
-fn mismatch(port: &Port, is_https: bool) -> Option<(&'static str, &'static str)> {
+fn diagnose_wrong_port(port: &Port, is_https: bool) -> Option<(&'static str, &'static str)> {
     const HTTP: &str = "the kraftd.http.listener of a controller or observer";
     Some(match (&port.service, port.has_tls, is_https) {
         (Service::Broker, ..) => ("this is the listener of a broker", HTTP),

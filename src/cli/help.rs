@@ -21,32 +21,33 @@ pub(super) struct HelpArgs {
 
 /// Prints the requested help.
 pub(super) fn run(args: &HelpArgs, all: &clap::Command) -> ExitCode {
-    let text = match text(&args.words, all.clone()) {
+    let text = match help_text(&args.words, all.clone()) {
         Ok(text) => text,
         Err(error) => return usage(&error),
     };
     let text = match STDOUT.width() {
-        Some(width) if args.words == ["json"] => fit_keys(&text, width),
-        Some(width) => fit::help(&text, width),
+        Some(width) if args.words == ["json"] => wrap_json_help(&text, width),
+        Some(width) => fit::wrap_help(&text, width),
         None => text,
     };
     report::print(|out| out.write_all(text.as_bytes()))
 }
 
-/// Wraps the description of the JSON keys anew. Its source is wrapped at 100 columns.
-fn fit_keys(text: &str, width: usize) -> String {
+/// Wraps the description of the JSON keys for the terminal's width. In the source code, it is
+/// wrapped at 100 columns.
+fn wrap_json_help(text: &str, width: usize) -> String {
     /// The column at which the meaning of a key starts.
-    const MEANING: usize = 25;
+    const MEANING_COLUMN: usize = 25;
 
-    let joined = text.replace(&format!("\n{:MEANING$}", ""), " ");
+    let joined = text.replace(&format!("\n{:MEANING_COLUMN$}", ""), " ");
     let lines = joined.lines().map(|line| {
-        let indent = if line.starts_with(' ') { MEANING } else { 0 };
+        let indent = if line.starts_with(' ') { MEANING_COLUMN } else { 0 };
         fit::wrap(line, indent, width) + "\n"
     });
     lines.collect()
 }
 
-fn text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error> {
+fn help_text(words: &[String], mut all: clap::Command) -> Result<String, clap::Error> {
     all.build();
     if words == ["json"] {
         return Ok([
@@ -348,10 +349,10 @@ mod tests {
         assert!(names.iter().any(|name| name == "fsck"));
         for name in names.into_iter().chain(["profile save".to_owned()]) {
             let words = Vec::from_iter(name.split(' ').map(str::to_owned));
-            let text = text(&words, Cli::command()).unwrap();
+            let text = help_text(&words, Cli::command()).unwrap();
             assert!(text.contains(&format!("Usage: kraftd {name}")), "{text}");
         }
-        assert!(text(&[], Cli::command()).unwrap().contains("Usage: kraftd"));
-        assert!(text(&["nonsense".to_owned()], Cli::command()).is_err());
+        assert!(help_text(&[], Cli::command()).unwrap().contains("Usage: kraftd"));
+        assert!(help_text(&["nonsense".to_owned()], Cli::command()).is_err());
     }
 }

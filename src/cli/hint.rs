@@ -107,8 +107,9 @@ pub(super) fn for_arguments(arguments: &[OsString], all: &clap::Command) -> Opti
                 return None;
             }
 
-            // Without the ids that have a flag, the hint would ask about fewer nodes. That includes
-            // `--broker`, which users know from `status` and `history`, but `can-stop` rejects.
+            // The hint must include the ids that already have a flag, or it would ask about fewer
+            // nodes. That includes `--broker`, which users know from `status` and `history`, but
+            // `can-stop` rejects.
             let flagged_ids = words.windows(2).filter_map(|pair| match pair {
                 ["--node" | "--broker", ids] => Some(*ids),
                 [_, word] => word

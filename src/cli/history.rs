@@ -41,10 +41,10 @@ kraftd history --json: the lines of observe --follow. If the log has audit recor
 
 /// The maximum number of changes for `--undo`, which keeps them in memory because it prints the
 /// newest first.
-const UNDO_MAX: usize = 100_000;
+const UNDO_CHANGES_MAX: usize = 100_000;
 
 /// The exit code if the log cannot tell whether the principal has changed anything.
-const LACKS_DATA: u8 = 3;
+const EXIT_INCONCLUSIVE: u8 = 3;
 
 /// Arguments of `history`.
 #[derive(Debug, Args)]
@@ -90,9 +90,9 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
         broker: args.broker,
         kinds: args.kinds.clone(),
     };
-    let mut report = Report {
+    let mut report = HistoryPrinter {
         args,
-        origin: origin.map_err(|failure| remote.without_log("The history", failure))?,
+        origin: origin.map_err(|failure| remote.explain_missing_log("The history", failure))?,
         filter: &filter,
         search: (args.principal.as_ref())
             .map(|principal| PrincipalSearch::new(principal.to_string(), &filter)),
@@ -102,11 +102,11 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     let mut outcome = None;
     let write = |out: &mut dyn Write| {
         outcome = Some(if args.undo {
-            report.undo(&remote, out)?
+            report.print_undo_script(&remote, out)?
         } else if args.json {
-            report.json(out)?
+            report.print_json(out)?
         } else {
-            report.lines(out)?
+            report.print_text(out)?
         });
         Ok(())
     };
@@ -125,7 +125,7 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
     // An empty list with the exit code 0 would tell a script that the principal changed nothing.
     let code = past::exit_code(printed, &[&end]);
     if code == ExitCode::SUCCESS && report.is_inconclusive() {
-        return Ok(ExitCode::from(LACKS_DATA));
+        return Ok(ExitCode::from(EXIT_INCONCLUSIVE));
     }
     Ok(code)
 }
@@ -137,14 +137,15 @@ fn reported_defaults(
     end: &Past,
 ) -> anyhow::Result<ReportedDefaults> {
     if let Some(brokers) = remote.brokers()? {
-        let query = async |client: &Client| defaults_of(brokers, client).await;
+        let query = async |client: &Client| query_topic_defaults(brokers, client).await;
         return Ok(network::with_client(remote.broker_client()?, None, query)?);
     }
     if origin.committed().is_none() || remote.names_brokers() {
         return Ok(ReportedDefaults::default());
     }
 
-    // Whoever registers a broker chooses its address, so no credentials go there.
+    // Whoever registers a broker chooses its address, so credentials are never sent to an address
+    // from the metadata.
     let client = remote.broker_client()?;
     if client.settings.protocol() != SecurityProtocol::Plaintext {
         return Ok(ReportedDefaults::default());
@@ -155,13 +156,13 @@ fn reported_defaults(
         if end.cluster.as_ref() != Some(&brokers.cluster_id) {
             return None;
         }
-        Some(defaults_of(&brokers, client).await)
+        Some(query_topic_defaults(&brokers, client).await)
     };
     Ok(network::with_client(client, None, query)?.unwrap_or_default())
 }
 
-async fn defaults_of(brokers: &Brokers, client: &Client) -> ReportedDefaults {
-    // Each request has the client's timeout, which is limit enough for a command.
+async fn query_topic_defaults(brokers: &Brokers, client: &Client) -> ReportedDefaults {
+    // No overall deadline is needed, because each request has the client's timeout.
     let (pool, targets) = brokers.pool(&client.settings);
     topic_defaults(&pool, &targets, Duration::MAX).await
 }
@@ -182,20 +183,20 @@ fn plaintext_addresses(image: &Image) -> Vec<HostPort> {
 
 /// The result of printing the history. The outer error is one of stdout, the inner one of the
 /// source.
-type Outcome = io::Result<anyhow::Result<History>>;
+type PrintResult = io::Result<anyhow::Result<History>>;
 
-struct Report<'a> {
+struct HistoryPrinter<'a> {
     args: &'a HistoryArgs,
     origin: Origin,
     filter: &'a Filter,
-    /// Set with `--principal`.
+    /// Finds the changes of one principal; `None` without `--principal`.
     search: Option<PrincipalSearch<'a>>,
     now: Timestamp,
 }
 
-impl Report<'_> {
+impl HistoryPrinter<'_> {
     /// Passes the events of each batch to `take`; with `--principal`, only those of the principal.
-    fn read(&mut self, mut take: impl FnMut(Vec<Event>) -> io::Result<()>) -> Outcome {
+    fn read(&mut self, mut take: impl FnMut(Vec<Event>) -> io::Result<()>) -> PrintResult {
         let span = Span {
             since: self.args.since,
             until: self.args.until,
@@ -245,7 +246,7 @@ impl Report<'_> {
         }
     }
 
-    fn json(&mut self, out: &mut dyn Write) -> Outcome {
+    fn print_json(&mut self, out: &mut dyn Write) -> PrintResult {
         let filter = self.filter;
         let is_wanted = |event: &&Event| filter.accepts(&event.change);
         let history = self.read(|events| {
@@ -266,7 +267,7 @@ impl Report<'_> {
         }))
     }
 
-    fn lines(&mut self, out: &mut dyn Write) -> Outcome {
+    fn print_text(&mut self, out: &mut dyn Write) -> PrintResult {
         let now = self.now;
         let mut causes = Causes::new(self.filter);
         let mut is_empty = true;
@@ -311,21 +312,21 @@ impl Report<'_> {
         Ok(history)
     }
 
-    fn undo(&mut self, remote: &Remote, out: &mut dyn Write) -> Outcome {
+    fn print_undo_script(&mut self, remote: &Remote, out: &mut dyn Write) -> PrintResult {
         let mut listed = Vec::new();
         let filter = self.filter;
         let is_wanted =
             |event: &Event| filter.accepts(&event.change) && undo::is_relevant(&event.change);
         let history = self.read(|events| {
             // One event beyond the limit is kept, to show that the limit is exceeded.
-            let free = (UNDO_MAX + 1).saturating_sub(listed.len());
+            let free = (UNDO_CHANGES_MAX + 1).saturating_sub(listed.len());
             listed.extend(events.into_iter().filter(is_wanted).take(free));
             Ok(())
         })?;
         let history = match history {
-            Ok(history) if listed.len() <= UNDO_MAX => history,
+            Ok(history) if listed.len() <= UNDO_CHANGES_MAX => history,
             Ok(_) => {
-                let limit = number(UNDO_MAX);
+                let limit = number(UNDO_CHANGES_MAX);
                 let advice = "select fewer with --since, --topic or --type";
                 return Ok(Err(anyhow!("more than {limit} changes to undo: {advice}")));
             }
@@ -355,9 +356,9 @@ impl Report<'_> {
 
         let mut previous = None;
         for step in steps {
-            // A change can have two steps in a row.
+            // A change can have two steps in a row, which share one heading.
             if !previous.is_some_and(|event| std::ptr::eq(event, step.event)) {
-                writeln!(out, "\n# {}", self.heading(step.event))?;
+                writeln!(out, "\n# {}", self.undo_heading(step.event))?;
             }
             previous = Some(step.event);
 
@@ -377,7 +378,7 @@ impl Report<'_> {
     }
 
     /// The line of the script that names a change.
-    fn heading(&self, event: &Event) -> String {
+    fn undo_heading(&self, event: &Event) -> String {
         let time = clock(event.time, self.now);
         let sentence = Sentence::of(&event.change);
         let by = event.by.as_deref().map(requester);

@@ -19,23 +19,24 @@ Any command with --json that fails before it has printed its result, or its firs
 ";
 
 /// `None` unless the command line asks for JSON, and stdout is still empty.
-static PENDING: Mutex<Option<Pending>> = Mutex::new(None);
+static PENDING_ERROR: Mutex<Option<PendingError>> = Mutex::new(None);
 
 #[derive(Default)]
-struct Pending {
-    /// Stdout is for the archive of `backup -`, which must stay empty after a failure.
+struct PendingError {
+    /// Whether the document goes to stderr, because `backup -` uses stdout for its archive.
     is_for_stderr: bool,
     errors: Vec<String>,
-    /// They explain a failure without an error, such as wrong usage or a log that lacks records.
+    /// The warnings so far. They are the message if a command fails without an error, as after
+    /// wrong usage or with a log that lacks records.
     notes: Vec<String>,
     has_timed_out: bool,
 }
 
-fn pending() -> MutexGuard<'static, Option<Pending>> {
-    PENDING.lock().unwrap_or_else(PoisonError::into_inner)
+fn pending() -> MutexGuard<'static, Option<PendingError>> {
+    PENDING_ERROR.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn update(change: impl FnOnce(&mut Pending)) {
+fn update(change: impl FnOnce(&mut PendingError)) {
     if let Some(pending) = &mut *pending() {
         change(pending);
     }
@@ -50,9 +51,9 @@ pub(super) fn prepare(words: &[OsString]) {
     }
 
     let has_word = |wanted: &str| words.iter().any(|word| word == wanted);
-    *pending() = Some(Pending {
+    *pending() = Some(PendingError {
         is_for_stderr: has_word("backup") && has_word("-"),
-        ..Pending::default()
+        ..PendingError::default()
     });
 }
 
@@ -73,7 +74,8 @@ pub(super) fn mark_timed_out() {
     update(|pending| pending.has_timed_out = true);
 }
 
-/// Prints the document, if it is due, for a command that ends with `exit_code`.
+/// Prints the error document for a command that ends with `exit_code`, unless the command has
+/// succeeded or has printed a result.
 pub(super) fn print(exit_code: u8) {
     // The lock lasts until the end, because a signal can end the process from another thread.
     let mut pending = pending();

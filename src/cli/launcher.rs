@@ -15,22 +15,22 @@ use kraftd_config::{exporter, jaas, log4j};
 use kraftd_core::types::quote;
 
 use super::report;
-use super::start::{self, Platform};
+use super::start::{self, LaunchContext};
 use super::usage::StartArgs;
 use crate::runtime::huge_pages::InheritedHugePages;
 
 /// The variable that names the real JVM if `PATH` has none, or has another one.
-const REAL_HOME: &str = "KRAFTD_JAVA_HOME";
+const JVM_HOME_VAR: &str = "KRAFTD_JAVA_HOME";
 /// The variable that counts how often a process and its ancestors were handed over to a wrapper of
 /// the JVM. JVMs start others, but only a loop reaches the limit.
-const DEPTH: &str = "KRAFTD_JAVA_DEPTH";
-const DEPTH_MAX: u32 = 8;
+const EXEC_DEPTH_VAR: &str = "KRAFTD_JAVA_DEPTH";
+const EXEC_DEPTH_MAX: u32 = 8;
 /// The exit code of a shell for a command that it does not find.
-const NOT_FOUND: u8 = 127;
+const EXIT_COMMAND_NOT_FOUND: u8 = 127;
 
 /// The name prefixes of the Java system properties that kraftd reads or that make no difference.
 /// The first log line lists all other properties as ignored.
-const KNOWN_PREFIXES: [&str; 16] = [
+const KNOWN_PROPERTY_PREFIXES: [&str; 16] = [
     jaas::PROPERTY,
     jvm::PREFER_IPV4_STACK,
     jvm::PREFER_IPV6_ADDRESSES,
@@ -51,7 +51,7 @@ const KNOWN_PREFIXES: [&str; 16] = [
 
 #[derive(Parser)]
 #[command(name = "kafka.Kafka", no_binary_name = true)]
-struct Server {
+struct KafkaServerArgs {
     #[command(flatten)]
     args: StartArgs,
 }
@@ -60,19 +60,19 @@ struct Server {
 pub(super) fn run(line: &[String], huge_pages: InheritedHugePages) -> anyhow::Result<ExitCode> {
     let words = match jvm::split(line).1 {
         [class, words @ ..] if class == "kafka.Kafka" && !words.is_empty() => words,
-        _ => return Ok(hand_over(huge_pages)),
+        _ => return Ok(exec_real_jvm(huge_pages)),
     };
-    if let Err(reason) = check_role(words) {
+    if let Err(reason) = check_controller_only(words) {
         report::note(&format!(
             "starting the JVM instead of kraftd for {}: {reason:#}",
             quote(&words[0])
         ));
-        return Ok(hand_over(huge_pages));
+        return Ok(exec_real_jvm(huge_pages));
     }
 
-    let mut platform = Platform {
-        greeting: Some(greeting(jvm::options())),
-        ..Platform::default()
+    let mut platform = LaunchContext {
+        greeting: Some(ignored_options_notice(jvm::options())),
+        ..LaunchContext::default()
     };
     match log4j::read(jvm::options()) {
         Ok(logging) => {
@@ -86,14 +86,14 @@ pub(super) fn run(line: &[String], huge_pages: InheritedHugePages) -> anyhow::Re
         }
     }
 
-    match Server::try_parse_from(words) {
+    match KafkaServerArgs::try_parse_from(words) {
         Ok(server) => start::run(&server.args, &platform),
         Err(error) => bail!("{}", error.to_string().trim()),
     }
 }
 
 /// Checks that `FILE [--override KEY=VALUE]...` describes a node that is only a controller.
-fn check_role(words: &[String]) -> anyhow::Result<()> {
+fn check_controller_only(words: &[String]) -> anyhow::Result<()> {
     let overrides = words.windows(2).filter_map(|pair| match &*pair[0] {
         "--override" => Some(pair[1].clone()),
         _ => pair[1].strip_prefix("--override=").map(str::to_owned),
@@ -104,7 +104,8 @@ fn check_role(words: &[String]) -> anyhow::Result<()> {
         bail!("it is not a regular file");
     }
 
-    // The caller names the file, and leaves the fix to Java.
+    // Keep only the reason: the caller names the file, and the JVM that starts instead reports the
+    // error itself.
     let roles = kraftd_config::read_roles(file, &Vec::from_iter(overrides))
         .map_err(|finding| anyhow!(finding.rule))?;
     if roles != ["controller"] {
@@ -116,7 +117,7 @@ fn check_role(words: &[String]) -> anyhow::Result<()> {
 
 /// The log line that lists the JVM options that kraftd drops: only their names, since values can be
 /// passwords.
-fn greeting(options: &Options) -> String {
+fn ignored_options_notice(options: &Options) -> String {
     let agents = options
         .agents()
         .filter(|(_, argument)| !exporter::is_exporter(argument));
@@ -124,7 +125,7 @@ fn greeting(options: &Options) -> String {
 
     let names = options.words().filter_map(|word| word.split('=').next());
     let names = names.filter(|name| match name.strip_prefix("-D") {
-        Some(name) => !KNOWN_PREFIXES.iter().any(|start| name.starts_with(start)),
+        Some(name) => !KNOWN_PROPERTY_PREFIXES.iter().any(|start| name.starts_with(start)),
         None => name.starts_with('@') || name.starts_with("-agent"),
     });
 
@@ -145,7 +146,7 @@ fn greeting(options: &Options) -> String {
 /// Rust's runtime makes two changes before `main` that cannot be undone, because it keeps no trace
 /// of the former state. It opens `/dev/null` for a closed standard stream. And SIGPIPE gets its
 /// default action even if it was ignored, which is harmless: a JVM installs its own handler.
-fn hand_over(huge_pages: InheritedHugePages) -> ExitCode {
+fn exec_real_jvm(huge_pages: InheritedHugePages) -> ExitCode {
     if let Err(error) = huge_pages.restore() {
         report::note(&format!(
             "the JVM starts without transparent huge pages: {error}"
@@ -160,7 +161,7 @@ fn hand_over(huge_pages: InheritedHugePages) -> ExitCode {
         Err(error) => error,
     };
     report::note(&format!("this command needs a real JVM, but {error:#}"));
-    ExitCode::from(NOT_FOUND)
+    ExitCode::from(EXIT_COMMAND_NOT_FOUND)
 }
 
 /// The command for the real JVM. A wrapper script or another copy of kraftd gets an environment
@@ -184,12 +185,12 @@ fn real_java() -> anyhow::Result<Command> {
         let file = fs::metadata(folder.join("java"));
         folder.is_absolute() && file.is_ok_and(|java| java.is_file() && java.mode() & 0o111 != 0)
     };
-    let folder = match bin(REAL_HOME) {
-        Some(folder) if is_own(&folder) => bail!("{REAL_HOME} points to kraftd, not to a JVM"),
+    let folder = match bin(JVM_HOME_VAR) {
+        Some(folder) if is_own(&folder) => bail!("{JVM_HOME_VAR} points to kraftd, not to a JVM"),
         Some(folder) => folder,
         None => path.iter().find(has_java).cloned().with_context(|| {
             format!(
-                "PATH has no other java: set {REAL_HOME} to the former JAVA_HOME, the home of \
+                "PATH has no other java: set {JVM_HOME_VAR} to the former JAVA_HOME, the home of \
                  a real JVM"
             )
         })?,
@@ -200,16 +201,16 @@ fn real_java() -> anyhow::Result<Command> {
         return Ok(java);
     }
 
-    let depth = env::var(DEPTH)
+    let depth = env::var(EXEC_DEPTH_VAR)
         .ok()
         .and_then(|text| text.parse().ok())
         .unwrap_or(0_u32);
-    if depth >= DEPTH_MAX {
+    if depth >= EXEC_DEPTH_MAX {
         let folder = folder.display();
-        bail!("{folder}/java leads back to kraftd: set {REAL_HOME} to the home of a JVM");
+        bail!("{folder}/java leads back to kraftd: set {JVM_HOME_VAR} to the home of a JVM");
     }
 
-    java.env(DEPTH, (depth + 1).to_string());
+    java.env(EXEC_DEPTH_VAR, (depth + 1).to_string());
     if !removed.is_empty() {
         java.env("PATH", env::join_paths(path)?);
     }
@@ -239,7 +240,7 @@ mod tests {
             "-Xmx1G -Djava.security.auth.login.config=a -Dkey.password=hush -cp x -Dport \
              -javaagent:/a/jolokia.jar=password=hush -javaagent:/jmx_prometheus.jar=1:b",
         );
-        let line = greeting(&options);
+        let line = ignored_options_notice(&options);
         let end = "tuning, -javaagent:/a/jolokia.jar, -Dkey.password, -Dport";
         assert!(line.ends_with(end), "{line}");
     }

@@ -55,11 +55,11 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
     let (loggers, routes) = match log4j {
         Some(log4j) if args.log_level.is_none() && environment.is_none() => (
             log4j.loggers.clone(),
-            Routes::with_thresholds(&log4j.outputs),
+            LogRouter::with_thresholds(&log4j.outputs),
         ),
         _ => {
-            let loggers = loggers(args.log_level.as_deref(), environment.as_deref())?;
-            (loggers, Routes::unfiltered(outputs))
+            let loggers = parse_log_levels(args.log_level.as_deref(), environment.as_deref())?;
+            (loggers, LogRouter::unfiltered(outputs))
         }
     };
 
@@ -72,8 +72,8 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
         .with_ansi(false)
         .log_internal_errors(false);
     let lines = match format.as_deref() {
-        None | Some("text") => lines.event_format(KafkaLike).boxed(),
-        Some("json") => lines.json().event_format(JsonLine).boxed(),
+        None | Some("text") => lines.event_format(KafkaLogFormat).boxed(),
+        Some("json") => lines.json().event_format(JsonLogFormat).boxed(),
         Some(other) => bail!("invalid log format {other}: use text or json"),
     };
 
@@ -100,18 +100,19 @@ pub(super) fn start(args: &LogArgs, log4j: Option<&Logging>) -> anyhow::Result<L
 }
 
 /// Decides which outputs take a line that the levels of the loggers have let pass.
-struct Routes {
+struct LogRouter {
     /// The most verbose level that stderr takes.
     stderr: LevelFilter,
-    /// The same for the file of the root logger.
+    /// The most verbose level that the file of the root logger takes.
     file: LevelFilter,
-    /// The same for the authorizer's file, which takes only the authorizer's lines.
+    /// The most verbose level that the authorizer's file takes. It gets only the authorizer's
+    /// lines.
     authorizer_file: LevelFilter,
     /// Whether the file of the root logger takes the authorizer's lines.
     is_authorizer_additive: bool,
 }
 
-impl Routes {
+impl LogRouter {
     /// The routes to `outputs`, without their thresholds.
     fn unfiltered(outputs: Option<&Outputs>) -> Self {
         let authorizer = outputs.and_then(|outputs| outputs.authorizer.as_ref());
@@ -134,7 +135,7 @@ impl Routes {
     }
 }
 
-impl MakeWriter<'_> for Routes {
+impl MakeWriter<'_> for LogRouter {
     type Writer = LogLine;
 
     fn make_writer(&self) -> LogLine {
@@ -153,7 +154,7 @@ impl MakeWriter<'_> for Routes {
 }
 
 /// The levels from the command line or, without them, from the environment.
-fn loggers(level: Option<&str>, environment: Option<&str>) -> anyhow::Result<Loggers> {
+fn parse_log_levels(level: Option<&str>, environment: Option<&str>) -> anyhow::Result<Loggers> {
     if let Some(level) = level {
         let Ok(filter) = level.parse::<LevelFilter>() else {
             bail!("invalid --log-level {level}: use off, error, warn, info, debug or trace")
@@ -240,9 +241,9 @@ fn targets(loggers: &Loggers) -> Targets {
 }
 
 /// The format of Kafka's log lines.
-struct KafkaLike;
+struct KafkaLogFormat;
 
-impl<S, N> FormatEvent<S, N> for KafkaLike
+impl<S, N> FormatEvent<S, N> for KafkaLogFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -267,16 +268,16 @@ where
         write_time(&mut writer)?;
         let target = public_target(event.metadata().target());
         let level = event.metadata().level();
-        let module = module(&target);
+        let module = short_logger_name(&target);
         // Escaped, so that names from requests cannot forge a second line.
         writeln!(writer, " {} {} ({module})", level.as_str(), OneLine(&text))
     }
 }
 
 /// The JSON format of `tracing-subscriber`, with the logger name as the target.
-struct JsonLine;
+struct JsonLogFormat;
 
-impl<S, N> FormatEvent<S, N> for JsonLine
+impl<S, N> FormatEvent<S, N> for JsonLogFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -296,7 +297,8 @@ where
     }
 }
 
-/// Writes the local time. A flood of audit lines formats each second only once.
+/// Writes the local time. The text of each second is cached, because audit lines can come in
+/// floods.
 fn write_time(writer: &mut Writer<'_>) -> fmt::Result {
     thread_local! {
         static LAST: RefCell<(i64, String)> = const { RefCell::new((-1, String::new())) };
@@ -313,7 +315,7 @@ fn write_time(writer: &mut Writer<'_>) -> fmt::Result {
 }
 
 /// The module of a target: `kraftd::server::listener` is in `server`.
-fn module(target: &str) -> &str {
+fn short_logger_name(target: &str) -> &str {
     let mut parts = target.split("::");
     match (parts.next(), parts.next()) {
         (Some("kraftd"), Some(module)) => module,
@@ -335,7 +337,7 @@ mod tests {
     #[test]
     fn command_line_and_environment_set_levels() {
         let names = |level, environment| {
-            let levels = loggers(level, environment).unwrap().levels();
+            let levels = parse_log_levels(level, environment).unwrap().levels();
             [
                 "root",
                 "kraftd.raft",
@@ -357,13 +359,13 @@ mod tests {
             (None, Some("a=b=c")),
             (None, Some("kraftd[span]=info")),
         ] {
-            assert!(loggers(level, environment).is_err(), "{environment:?}");
+            assert!(parse_log_levels(level, environment).is_err(), "{environment:?}");
         }
     }
 
     #[test]
     fn filter_matches_logger_levels() {
-        let mut levels = loggers(None, Some("info,kraftd::raft::dial=trace")).unwrap();
+        let mut levels = parse_log_levels(None, Some("info,kraftd::raft::dial=trace")).unwrap();
         let is_on = |levels: &Loggers, target: &str, level: At| {
             targets(levels).would_enable(target, &level)
         };
@@ -405,7 +407,7 @@ mod tests {
         let writer = written.clone();
         let subscriber = tracing_subscriber::fmt()
             .with_writer(move || writer.clone())
-            .event_format(KafkaLike)
+            .event_format(KafkaLogFormat)
             .finish();
         let name = "x\r\n[2026-01-31 12:00:00,123] INFO forged\u{2028}\u{1b}[2K";
         tracing::subscriber::with_default(subscriber, || {
@@ -433,7 +435,7 @@ mod tests {
         let lines = tracing_subscriber::fmt::layer().with_writer(move || writer.clone());
         let subscriber = tracing_subscriber::registry()
             .with(lines.event_format(format))
-            .with(filter(&loggers(None, Some(levels)).unwrap()));
+            .with(filter(&parse_log_levels(None, Some(levels)).unwrap()));
         tracing::subscriber::with_default(subscriber, || {
             tracing::debug!(target: "kraftd_core::raft::log", "shown");
             tracing::debug!(target: "kraftd_core::raft::leader", "hidden");
@@ -448,7 +450,7 @@ mod tests {
 
     #[test]
     fn levels_and_lines_name_modules_without_their_part() {
-        let (text, json) = (lines_of_the_parts(KafkaLike), lines_of_the_parts(JsonLine));
+        let (text, json) = (lines_of_the_parts(KafkaLogFormat), lines_of_the_parts(JsonLogFormat));
         let expected = [
             ("shown (raft)", "kraftd::raft::log"),
             ("shown (server)", "kraftd::server::peer"),
@@ -466,8 +468,8 @@ mod tests {
 
     #[test]
     fn log_line_names_top_level_module() {
-        assert_eq!(module("kraftd::server::listener"), "server");
-        assert_eq!(module("kraftd"), "kraftd");
-        assert_eq!(module("tokio::net"), "tokio");
+        assert_eq!(short_logger_name("kraftd::server::listener"), "server");
+        assert_eq!(short_logger_name("kraftd"), "kraftd");
+        assert_eq!(short_logger_name("tokio::net"), "tokio");
     }
 }

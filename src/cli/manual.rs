@@ -23,17 +23,18 @@ pub(super) struct ManArgs {
     dir: PathBuf,
 }
 
-pub(super) fn completions(args: &CompletionsArgs, mut program: Command) -> ExitCode {
+pub(super) fn print_completions(args: &CompletionsArgs, mut program: Command) -> ExitCode {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut program, "kraftd", &mut script);
     report::print(|out| out.write_all(&script))
 }
 
-pub(super) fn man(ManArgs { dir }: &ManArgs, program: Command) -> anyhow::Result<ExitCode> {
+pub(super) fn write_man_pages(ManArgs { dir }: &ManArgs, program: Command) -> anyhow::Result<ExitCode> {
     let write_pages = || -> std::io::Result<()> {
         std::fs::create_dir_all(dir)?;
 
-        // Each page gets its name only once it is complete.
+        // Write the pages to a temporary directory first, so that no incomplete page is left in
+        // `dir`.
         let draft = tempfile::tempdir_in(dir)?;
         clap_mangen::generate_to(program, &draft)?;
         for page in std::fs::read_dir(&draft)? {

@@ -10,12 +10,12 @@ use kraftd_core::types::Offset;
 
 use crate::inspection::source::origin::Origin;
 
-const KEY: &str = "zookeeper.metadata.migration.enable";
+const MIGRATION_ENABLE_CONFIG: &str = "zookeeper.metadata.migration.enable";
 
 /// The finding that refuses the start; `None` if the config asks for no migration, or if the log
 /// shows that none is left to do.
-pub(super) fn refusal(config: &Config) -> Option<Finding> {
-    let value = config.originals.get(KEY)?;
+pub(super) fn check_zk_migration(config: &Config) -> Option<Finding> {
+    let value = config.originals.get(MIGRATION_ENABLE_CONFIG)?;
     if !is_true(&value.0) {
         return None;
     }
@@ -37,7 +37,7 @@ pub(super) fn refusal(config: &Config) -> Option<Finding> {
         severity: Severity::Unsupported,
         kind: FindingKind::Value,
         origin: None,
-        key: KEY.to_owned(),
+        key: MIGRATION_ENABLE_CONFIG.to_owned(),
         value: Some("true".to_owned()),
         rule: format!("kraftd cannot migrate from ZooKeeper, and this node's metadata log {state}"),
         fix: "finish the migration with the Java controller of Kafka 3.9, and remove \

@@ -70,7 +70,7 @@ use storage_tool::{ConfigArg, DependenciesArgs, FormatArgs, MappingArgs};
 
 use self::check_config::check_config;
 use self::report::StorageToolError;
-use self::start::Platform;
+use self::start::LaunchContext;
 use self::usage::{StartArgs, key_and_value, usage};
 use crate::runtime::huge_pages::{self, InheritedHugePages};
 
@@ -207,7 +207,7 @@ struct FsckArgs {
 
 /// The definition of the command line.
 fn command() -> clap::Command {
-    overview::arrange(timeout::add_flag(Cli::command()))
+    overview::group_commands(timeout::add_flag(Cli::command()))
 }
 
 /// Runs the command line of this process.
@@ -232,10 +232,10 @@ fn run(huge_pages: InheritedHugePages) -> anyhow::Result<ExitCode> {
     // The parser would take a mistyped command for the FILE of `kraftd FILE`.
     if let Some(hint) = hint::for_arguments(&arguments, &command()) {
         report::note(&hint);
-        return Ok(ExitCode::from(usage::WRONG_USAGE));
+        return Ok(ExitCode::from(usage::EXIT_WRONG_USAGE));
     }
 
-    let line = variables::complete(&command(), arguments, |name| env::var_os(name))?;
+    let line = variables::add_connection_defaults(&command(), arguments, |name| env::var_os(name))?;
     let parsed = command().try_get_matches_from(line.words);
     let parsed = parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
     let (cli, matches) = match parsed {
@@ -257,7 +257,7 @@ fn run(huge_pages: InheritedHugePages) -> anyhow::Result<ExitCode> {
 fn dispatch(chosen: Command) -> anyhow::Result<ExitCode> {
     let as_storage_tool = |error| anyhow::Error::new(StorageToolError(error));
     match chosen {
-        Command::Start(args) => start::run(&args, &Platform::default()),
+        Command::Start(args) => start::run(&args, &LaunchContext::default()),
         Command::Container(args) => container::run(args),
         Command::Observe(args) => observe::run(&args),
         Command::Status(args) => status::run(&args),
@@ -289,8 +289,8 @@ fn dispatch(chosen: Command) -> anyhow::Result<ExitCode> {
         Command::FeatureDependencies(args) => {
             storage_tool::feature_dependencies(&args).map_err(as_storage_tool)
         }
-        Command::Completions(args) => Ok(manual::completions(&args, command())),
-        Command::Man(args) => manual::man(&args, command()),
+        Command::Completions(args) => Ok(manual::print_completions(&args, command())),
+        Command::Man(args) => manual::write_man_pages(&args, command()),
         Command::Version => {
             let version = command().render_version();
             Ok(report::print(|out| write!(out, "{version}")))
@@ -324,7 +324,7 @@ fn run_fsck(args: &FsckArgs) -> anyhow::Result<ExitCode> {
 
 fn print_findings(code: u8, text: &[u8], is_json: bool) -> ExitCode {
     if is_json {
-        return report::print_found(code, text);
+        return report::print_result(code, text);
     }
     report::print_text(code, &String::from_utf8_lossy(text))
 }

@@ -7,7 +7,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::runtime::Client;
 
-const TIMEOUT: Duration = Duration::from_secs(3);
+const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Network {
     /// The tokio runtime; `None` only while this value is dropped.
@@ -34,7 +34,7 @@ impl Network {
         let of_file = client
             .has_timeout
             .then_some(client.settings.request_timeout);
-        client.settings.request_timeout = timeout.or(of_file).unwrap_or(TIMEOUT);
+        client.settings.request_timeout = timeout.or(of_file).unwrap_or(DEFAULT_REQUEST_TIMEOUT);
         self.block_on(client.start())
     }
 
@@ -48,7 +48,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // A name lookup may still hang.
+        // Do not wait for the runtime's threads, because a DNS lookup may still hang.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -13,13 +13,13 @@ pub(super) fn create(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
-    draft(path, write)?.persist_noclobber(path)?;
+    write_temp_file(path, write)?.persist_noclobber(path)?;
     Ok(())
 }
 
 /// Writes the file `path`, in place of an existing one.
 pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    draft(path, |out| out.write_all(content))?.persist(path)?;
+    write_temp_file(path, |out| out.write_all(content))?.persist(path)?;
     Ok(())
 }
 
@@ -28,7 +28,7 @@ pub(super) fn create_dir(
     path: &Path,
     fill: impl FnOnce(&Path) -> io::Result<()>,
 ) -> io::Result<()> {
-    // The rename would replace an empty directory.
+    // Refuse an existing path here, because the rename below would replace an empty directory.
     if path.symlink_metadata().is_ok() {
         return Err(io::ErrorKind::AlreadyExists.into());
     }
@@ -38,7 +38,7 @@ pub(super) fn create_dir(
     std::fs::rename(draft.path(), path)
 }
 
-fn draft(
+fn write_temp_file(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<NamedTempFile> {

@@ -17,7 +17,7 @@ use crate::inspection::source::point::parse_after;
 use crate::runtime::observer::{Entrance, Follow, Observer};
 use crate::runtime::{self, ClientOptions};
 
-pub(super) const HTTP_DEFAULT: &str = "127.0.0.1:9404";
+pub(super) const DEFAULT_HTTP_ADDRESS: &str = "127.0.0.1:9404";
 
 /// Arguments of `observe`.
 #[derive(Debug, Args)]
@@ -97,7 +97,7 @@ pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
             is_offline,
             may_wait: true,
             http: args.http.as_deref(),
-            default_http: (args.http.as_deref() != Some("off")).then_some(HTTP_DEFAULT),
+            default_http: (args.http.as_deref() != Some("off")).then_some(DEFAULT_HTTP_ADDRESS),
             ..ClientOptions::default()
         })
     };
@@ -123,7 +123,7 @@ pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
         client,
         brokers: remote
             .names_brokers()
-            .then(|| entrance(remote, is_awaited, why_hidden))
+            .then(|| broker_access(remote, is_awaited, why_hidden))
             .transpose()?,
         dir: dir.to_path_buf(),
         cluster_id: if is_awaited {
@@ -150,13 +150,13 @@ pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
     };
     observer
         .run()
-        .map_err(|failure| remote.without_log(what, failure))?;
+        .map_err(|failure| remote.explain_missing_log(what, failure))?;
     tracing::info!("kraftd stopped");
     Ok(ExitCode::SUCCESS)
 }
 
 /// How the observer reaches the brokers. `is_awaited` means that none has responded yet.
-fn entrance(
+fn broker_access(
     remote: &Remote,
     is_awaited: bool,
     why_hidden: Option<Failure>,

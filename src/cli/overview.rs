@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command};
 
-use super::fit::EXAMPLE;
+use super::fit::EXAMPLE_HEADING;
 
 /// The headings of the groups, each followed by an example of each of its commands.
-const GROUPS: &str = "\
+const GROUPED_EXAMPLES: &str = "\
 Diagnose:
 status --bootstrap-controller ctl-1:9093
 history --bootstrap-controller ctl-1:9093 --topic orders --since 1h
@@ -48,9 +48,9 @@ completions bash
 man /usr/local/share/man/man1";
 
 /// Replaces the list of commands by groups. The options of `kraftd FILE` are those of `start`.
-pub(super) fn arrange(mut all: Command) -> Command {
+pub(super) fn group_commands(mut all: Command) -> Command {
     let mut list = String::new();
-    for line in GROUPS.lines() {
+    for line in GROUPED_EXAMPLES.lines() {
         let name = line.split(' ').next().unwrap_or_default();
         let Some(command) = all.find_subcommand(name) else {
             // A line that names no command is a heading.
@@ -60,7 +60,7 @@ pub(super) fn arrange(mut all: Command) -> Command {
         let about = command.get_about().map(ToString::to_string);
         let _ = writeln!(list, "  {name:<22}{}", about.unwrap_or_default());
 
-        let mut example = format!("{EXAMPLE}\n  kraftd {line}");
+        let mut example = format!("{EXAMPLE_HEADING}\n  kraftd {line}");
         let is_address = |argument: &Arg| argument.get_id() == "bootstrap_controller";
         if command.get_arguments().any(is_address) {
             example += "\n\nConnection options can also come from a profile, or from environment \
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn every_command_is_in_a_group_with_a_valid_example() {
         let all = super::super::command();
-        let examples = GROUPS.lines().filter(|it| !it.ends_with(':'));
+        let examples = GROUPED_EXAMPLES.lines().filter(|it| !it.ends_with(':'));
         assert_eq!(examples.clone().count(), all.get_subcommands().count());
         for example in examples {
             let words = ["kraftd"].into_iter().chain(example.split(' '));

@@ -12,7 +12,7 @@ pub(super) use crate::inspection::source::past::{At, Past};
 pub(super) use crate::inspection::source::point::{parse_at, parse_from, parse_since, parse_until};
 
 /// The exit code of a command that has written the readable part of its source.
-const PARTIAL_COPY: u8 = 2;
+const EXIT_PARTIAL_COPY: u8 = 2;
 
 /// Loads the image at `at`, by default the newest one, and shows the progress.
 pub(super) fn load(origin: &Origin, at: Option<At>) -> Result<Past, Failure> {
@@ -43,11 +43,11 @@ pub(super) const fn changes<'a>(before: &'a Past, after: &'a Past) -> Changes<'a
     }
 }
 
-/// The exit code of a command that has written a copy of `copied`: [`PARTIAL_COPY`] if the copy is
-/// incomplete, else `printed`, the exit code of printing the report.
+/// The exit code of a command that has written a copy of `copied`: [`EXIT_PARTIAL_COPY`] if the
+/// copy is incomplete, else `printed`, the exit code of printing the report.
 pub(super) fn exit_code_of_copy(printed: ExitCode, copied: &Past) -> ExitCode {
     if printed == ExitCode::SUCCESS && copied.is_partial() {
-        ExitCode::from(PARTIAL_COPY)
+        ExitCode::from(EXIT_PARTIAL_COPY)
     } else {
         printed
     }

@@ -11,13 +11,13 @@ use kraftd_storage::listing::Location;
 pub(super) struct StreamNotAllowed;
 
 /// Whether an argument means stdin or stdout by convention.
-pub(super) fn is_stream(path: &Path) -> bool {
+pub(super) fn is_stdio(path: &Path) -> bool {
     path == Path::new("-")
 }
 
 /// Rejects `-`, which would silently be a file of that name.
-pub(super) fn named<P: AsRef<Path>>(path: P) -> Result<P, StreamNotAllowed> {
-    if is_stream(path.as_ref()) {
+pub(super) fn reject_stdio<P: AsRef<Path>>(path: P) -> Result<P, StreamNotAllowed> {
+    if is_stdio(path.as_ref()) {
         return Err(StreamNotAllowed);
     }
     Ok(path)
@@ -25,7 +25,7 @@ pub(super) fn named<P: AsRef<Path>>(path: P) -> Result<P, StreamNotAllowed> {
 
 /// The clap parser for a path argument. It rejects `-`.
 pub(super) fn parser() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().try_map(named)
+    PathBufValueParser::new().try_map(reject_stdio)
 }
 
 /// The volume that contains `path`; `None` unless `path` is a node's log directory, or the metadata

@@ -16,7 +16,7 @@ use kraftd_diagnosis::stop::silent_and_unseen_brokers;
 use regex::Regex;
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, Wanted};
+use super::collect::{Collector, CollectOptions};
 use super::remote::Remote;
 use super::terminal::Text;
 use super::{network, new_file, path, report, timeout};
@@ -31,11 +31,11 @@ const THROTTLE_ADVICE: &str = "Execute the plan without --throttle: kafka-reassi
     rate, in bytes/s for each broker, must exceed the topics' normal replication. The tool's \
     --verify removes the throttle once the plan is complete.";
 
-const GOALS: [&str; 3] = ["drain", "balance", "replication_factor"];
+const GOAL_FLAGS: [&str; 3] = ["drain", "balance", "replication_factor"];
 
 /// Arguments of `plan`.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("goal").required(true).args(GOALS)))]
+#[command(group(ArgGroup::new("goal").required(true).args(GOAL_FLAGS)))]
 pub(super) struct PlanArgs {
     #[command(flatten)]
     source: SourceArgs,
@@ -72,7 +72,7 @@ fn parse_pattern(text: &str) -> Result<Regex, regex::Error> {
 }
 
 /// Warnings about what the source cannot show. Refuses a source that is no basis for a plan.
-fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
+fn source_warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     let source = &seen.cluster.source;
     if seen.doubts().contains(&Doubt::LacksRecords) {
         bail!(
@@ -86,7 +86,8 @@ fn warnings(seen: &Observation) -> anyhow::Result<Vec<String>> {
     if let Some(failure) = &source.log_read_failure {
         report::note(&failure.text);
     }
-    // Printed now, because it also explains a later error about an unknown topic or broker.
+    // Print the origin of the metadata now, because it also explains a later error about an unknown
+    // topic or broker.
     report::note(&view.describe_origin(seen.image()));
     let mut warnings = view.missing_fact_warnings();
     warnings.push(
@@ -123,7 +124,7 @@ fn why_incomplete(args: &PlanArgs, seen: &Observation) -> Option<String> {
 }
 
 /// Queries the disk space of the brokers. Also returns a warning if a broker does not report it.
-fn space(remote: &Remote, seen: &Observation) -> anyhow::Result<(DiskSpace, Option<String>)> {
+fn query_disk_space(remote: &Remote, seen: &Observation) -> anyhow::Result<(DiskSpace, Option<String>)> {
     let Some(brokers) = remote.brokers()? else {
         return Ok(Default::default());
     };
@@ -133,15 +134,15 @@ fn space(remote: &Remote, seen: &Observation) -> anyhow::Result<(DiskSpace, Opti
 }
 
 pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
-    let wanted = Wanted {
+    let wanted = CollectOptions {
         min_isr: args.min_isr,
-        ..Wanted::default()
+        ..CollectOptions::default()
     };
     let mut collector = Collector::new(&args.source, wanted);
     let seen = collector.observe_metadata()?;
     let image = seen.image();
     let quorum = &seen.cluster.quorum;
-    let warnings = warnings(&seen)?;
+    let warnings = source_warnings(&seen)?;
 
     let pattern = args.topic.as_ref();
     let selects = |name: &str| pattern.is_none_or(|pattern| pattern.is_match(name));
@@ -163,7 +164,7 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
         min_isr: seen.min_isr(),
     };
 
-    let (space, unknown) = space(&collector.remote, &seen)?;
+    let (space, unknown) = query_disk_space(&collector.remote, &seen)?;
     let mut plan = Plan::with_disk_space(image, request, &space)?;
     plan.warnings.extend(unknown);
     if seen.subject().lacks(Need::Moves) {
@@ -177,17 +178,17 @@ pub(super) fn run(args: &PlanArgs) -> anyhow::Result<ExitCode> {
     let connection = collector.remote.connection();
     let bootstrap = Bootstrap::Address(Some(image), &connection);
     let summary = summary(args, &plan, space.is_known(), bootstrap);
-    publish(args, &plan, &summary)
+    save_and_print(args, &plan, &summary)
 }
 
 /// Writes the files and prints the plan. The files come first: a plan without its rollback must not
 /// be executed.
-fn publish(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<ExitCode> {
-    timeout::lift();
+fn save_and_print(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<ExitCode> {
+    timeout::disable();
 
     let failed = |path: &Path| format!("cannot create {}", path.display());
     let save = |path: &Path, moves: &[Reassignment<'_>], is_inverse| {
-        new_file::create(path, |out| write(out, moves, is_inverse))
+        new_file::create(path, |out| write_plan_json(out, moves, is_inverse))
     };
     if let Some(path) = &args.rollback {
         save(path, &plan.reassignments, true).with_context(|| failed(path))?;
@@ -204,15 +205,15 @@ fn publish(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Result<Ex
         new_file::create_dir(dir, save_batches).with_context(|| failed(dir))?;
     }
 
-    report::complain(summary);
-    let printed = report::print(|out| write(out, &plan.reassignments, false));
+    report::eprint_plain(summary);
+    let printed = report::print(|out| write_plan_json(out, &plan.reassignments, false));
     if printed == ExitCode::SUCCESS && !plan.failure_messages.is_empty() {
         return Ok(ExitCode::from(2));
     }
     Ok(printed)
 }
 
-fn write(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> io::Result<()> {
+fn write_plan_json(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> io::Result<()> {
     write!(out, "{{\"version\":1,\"partitions\":[")?;
     for (at, planned) in moves.iter().enumerate() {
         let partition = &planned.partition;
@@ -296,7 +297,7 @@ fn summary(args: &PlanArgs, plan: &Plan<'_>, has_sizes: bool, bootstrap: Bootstr
         row(&load.broker.to_string(), &replicas, &leaders, &received);
     }
 
-    // `report::complain` ends the last line itself.
+    // `report::eprint_plain` ends the last line itself.
     out.out.pop();
     out.out
 }

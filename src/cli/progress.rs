@@ -11,9 +11,9 @@ use crate::runtime::clock::Clock;
 /// The bar appears after this time.
 const BAR_DELAY: Duration = Duration::from_secs(1);
 
-/// The clock of all phases. Times count from the first phase, because many short phases are long
-/// work, too.
-static START: LazyLock<Clock> = LazyLock::new(Clock::start);
+/// The clock for the delay of the progress bar. It starts with the first phase, so that many short
+/// phases show a bar too.
+static COMMAND_CLOCK: LazyLock<Clock> = LazyLock::new(Clock::start);
 
 /// Begins a phase. `activity` is a word such as "Reading". The result takes the phase's total and
 /// the part that is done.
@@ -32,7 +32,7 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn start(activity: &'static str) -> Self {
-        LazyLock::force(&START);
+        LazyLock::force(&COMMAND_CLOCK);
         let style = ProgressStyle::with_template("{msg} {bar:40} {percent}%");
         let bar = ProgressBar::hidden().with_style(style.expect("a valid template"));
         Self {
@@ -42,13 +42,14 @@ impl Progress {
     }
 
     pub(super) fn at(&mut self, total: u64, done: u64) {
-        // All records of a batch have one position; reading the clock for each is slow.
+        // Return early if the position is unchanged, as for all records of one batch, because
+        // reading the clock for each record is slow.
         if done > 0 && done == self.bar.position() {
             return;
         }
 
         self.bar.set_position(done);
-        if self.is_delayed && Duration::from_micros(START.microseconds()) >= BAR_DELAY {
+        if self.is_delayed && Duration::from_micros(COMMAND_CLOCK.microseconds()) >= BAR_DELAY {
             self.bar.set_length(total);
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
             self.is_delayed = false;

@@ -17,7 +17,7 @@ use kraftd_storage::listing::PARTITION_DIR;
 use super::addresses::FetchArgs;
 use super::remote::{self, Remote};
 use super::terminal::Text;
-use super::wait::{self, Outcome, TimeLimit};
+use super::wait::{self, AttemptResult, TimeLimit};
 use super::{collect, configuration, network, path};
 use crate::runtime;
 
@@ -52,18 +52,18 @@ pub(super) struct ProtectionsArgs {
 
 pub(super) fn run(args: &ProtectionsArgs) -> anyhow::Result<ExitCode> {
     let remote = || Remote::new(&args.fetch);
-    wait::until_success(args.wait, remote, |remote| attempt(args, remote))
+    wait::until_success(args.wait, remote, |remote| check_once(args, remote))
 }
 
-fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
+fn check_once(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<AttemptResult> {
     let table = match &args.file {
-        Some(file) => of_file(file, &args.fetch, remote)?,
-        None => of_cluster(remote)?,
+        Some(file) => protections_of_config(file, &args.fetch, remote)?,
+        None => protections_of_cluster(remote)?,
     };
     let text = if args.json {
         format!("{}\n", table.json())
     } else {
-        text(&table, args.file.is_some())
+        format_table(&table, args.file.is_some())
     };
     let code = match table.overall_state() {
         ProtectionState::On | ProtectionState::Unused => 0,
@@ -73,17 +73,18 @@ fn attempt(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Outcome> {
 
     let gaps = table.missing_protections().into_iter();
     let reasons = gaps.map(|gap| format!("{}: {}.", gap.headline(), gap.shared_state.reason));
-    Ok(Outcome {
+    Ok(AttemptResult {
         code,
         output: text.into_bytes(),
         reason: Vec::from_iter(reasons).join(" "),
-        // A restart of a voter or a new ACL can turn any protection on.
+        // Waiting can always help, because a restart of a voter or a new ACL can turn any
+        // protection on.
         is_final: false,
     })
 }
 
 /// The protections that the voters of a running cluster report.
-fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
+fn protections_of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
     let facts = remote.controller_facts()?;
     if facts.quorum.voters.is_empty() {
         let why = collect::findings_of_quorum(&facts)
@@ -92,7 +93,7 @@ fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
         let text = format!("the voters are unknown.{}", String::from_iter(why));
 
         let is_denied =
-            collect::is_client_rejected(&facts.answers) || collect::denial(&facts).is_some();
+            collect::is_client_rejected(&facts.answers) || collect::denial_finding(&facts).is_some();
         let kind = if is_denied {
             FailureKind::Denied
         } else {
@@ -104,7 +105,7 @@ fn of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
 }
 
 /// The protections that a controller would have with this `server.properties`.
-fn of_file(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<ProtectionTable> {
+fn protections_of_config(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<ProtectionTable> {
     let (loaded, logins) = configuration::load(file, &[]).map_err(|findings| {
         let refusals = findings.into_iter().filter(Finding::refuses);
         let lines = String::from_iter(refusals.map(|found| format!("\n  {found}")));
@@ -144,7 +145,7 @@ const fn severity(force: ProtectionState) -> Option<Severity> {
     }
 }
 
-fn text(table: &ProtectionTable, is_of_file: bool) -> String {
+fn format_table(table: &ProtectionTable, is_of_file: bool) -> String {
     let mut out = Text::for_stdout();
     let voter_ids = table.states_by_voter.keys();
     let headings = Vec::from_iter(voter_ids.map(|id| format!("VOTER {id}  ")));

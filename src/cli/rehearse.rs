@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use super::addresses::SourceArgs;
-use super::check_config::{self, FINE};
+use super::check_config::{self, EXIT_VALID};
 use super::progress::phase;
 use super::remote::Remote;
 use super::{path, report};
@@ -42,12 +42,12 @@ const COMBINED_NODE_ADVICE: &str = "Next: this node is both broker and controlle
     replaces only a controller. Give the controller its own process first: follow \
     docs/guide/combined-nodes.md. The comparison above is valid nevertheless.";
 
-const SOURCE: &str = "The log directory of a controller, a broker or an observer. A backup does \
-    not work, because it has no log to replay";
+const SOURCE_HELP: &str = "The log directory of a controller, a broker or an observer. A backup \
+    does not work, because it has no log to replay";
 
 /// Arguments of `rehearse`.
 #[derive(Debug, Args)]
-#[command(mut_arg("source", |source| source.help(SOURCE)))]
+#[command(mut_arg("source", |source| source.help(SOURCE_HELP)))]
 pub(super) struct RehearseArgs {
     #[command(flatten)]
     source: SourceArgs,
@@ -65,7 +65,7 @@ pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
     let settings = runtime::settings_in(args.config.as_deref())?;
     if let Some(file) = &args.config {
         let code = check_config::check_config(file, &[], false, args.json, &mut checked);
-        starts = code.is_ok_and(|code| code == FINE);
+        starts = code.is_ok_and(|code| code == EXIT_VALID);
     }
 
     let origin = Remote::new(&args.source.fetch).open_source(args.source.path(), true)?;
@@ -90,7 +90,7 @@ pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
         let mut document = rehearsal::json(found);
         document["complete"] = (!past.lacks_records).into();
         document["config"] = serde_json::from_slice(&checked).unwrap_or_default();
-        return Ok(report::print_found(code, format!("{document}\n")));
+        return Ok(report::print_result(code, format!("{document}\n")));
     }
 
     let mut lines = rehearsal::text(found, doubt.as_deref());

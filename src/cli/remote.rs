@@ -25,7 +25,7 @@ use crate::inspection::source::origin::Origin;
 use crate::runtime::observer::Observer;
 use crate::runtime::{Client, ClientConfig, ClientOptions, ClientWarning, exit_on_stop};
 
-const STOPPED: &str = "stopped by a signal";
+const STOPPED_MESSAGE: &str = "stopped by a signal";
 
 /// The cluster that a command names. It queries the brokers once, and keeps their response.
 pub(super) struct Remote {
@@ -58,7 +58,7 @@ impl Remote {
 
     /// Extends an error from fetching the metadata log. If the user has named brokers, it explains
     /// that `what` needs the log, which brokers do not serve.
-    pub(super) fn without_log(&self, what: &str, error: anyhow::Error) -> anyhow::Error {
+    pub(super) fn explain_missing_log(&self, what: &str, error: anyhow::Error) -> anyhow::Error {
         use FailureKind::{Denied, Hidden, Unreachable};
         match report::kind_of(&error) {
             kind @ (Denied | Hidden | Unreachable) if self.names_brokers() => {
@@ -104,7 +104,8 @@ impl Remote {
         }
     }
 
-    /// The client for brokers. Its servers are brokers only with `--bootstrap-server`.
+    /// The client for connections to brokers. Without `--bootstrap-server`, its bootstrap addresses
+    /// are those of the controllers.
     pub(super) fn broker_client(&self) -> Result<Client, Failure> {
         let args = &self.args;
         let servers = match (&args.bootstrap_server, &args.bootstrap_controller) {
@@ -112,7 +113,8 @@ impl Remote {
             (None, Some(text)) => Some(variables::addresses(text, PeerKind::Controllers)),
             (None, None) => None,
         };
-        // With --bootstrap-controller, a change of --command-config would affect the controllers.
+        // If both kinds of address are given, errors must suggest --broker-config, because a change
+        // of --command-config would also affect the controllers.
         let needs_own_file = self.names_brokers() && self.names_controllers();
         let sources = credentials::sources();
         let place = match (sources.broker_config, sources.command_config) {
@@ -156,8 +158,8 @@ impl Remote {
 
         match found {
             Err(failure) if is_tolerable(failure) => Ok(None),
-            // A broker that has rejected the handshake or the credentials runs, and the message
-            // already has the fix.
+            // A broker that rejects the TLS handshake or the credentials is running, so the advice
+            // about other brokers below does not apply.
             Err(failure) if failure.kind == FailureKind::Denied => {
                 Err(FailureKind::Invalid.with(failure.to_string()))
             }
@@ -188,11 +190,11 @@ impl Remote {
     /// Whether the command must wait for a broker: no controller is named, and no broker of
     /// `--bootstrap-server` has responded.
     pub(super) fn awaits_broker(&self) -> bool {
-        self.brokers().is_err() && self.lacks_only_entrance()
+        self.brokers().is_err() && self.is_bootstrap_unreachable()
     }
 
     /// Whether `--bootstrap-server` is the only way into the cluster, and has not responded.
-    pub(super) fn lacks_only_entrance(&self) -> bool {
+    pub(super) fn is_bootstrap_unreachable(&self) -> bool {
         let is_silent = |why: &Failure| why.kind == FailureKind::Unreachable;
         self.args.bootstrap_controller.is_none() && self.broker_failure().is_some_and(is_silent)
     }
@@ -234,9 +236,9 @@ impl Remote {
         for warning in &client.warnings {
             match warning {
                 ClientWarning::Finding(_) => report::note(&warning.to_string()),
-                // A file that Kafka's tools use too often has such configs, but one of them can
-                // also be the typo that makes the command fail.
-                ClientWarning::Ignored { .. } => report::remark_unless_failed(&warning.to_string()),
+                // Ignored configs are normal in a file that Kafka's tools use too. But one of them
+                // can be a typo, so show them if the command fails.
+                ClientWarning::Ignored { .. } => report::remark_or_defer(&warning.to_string()),
             }
         }
         Ok(client)
@@ -277,7 +279,8 @@ impl Remote {
         if options.is_offline {
             return Ok(None);
         }
-        // The observer replaces the addresses of the brokers before it connects.
+        // While no broker has responded, their addresses are a placeholder. The observer replaces
+        // them by those of the controllers before it connects.
         let text = if options.may_wait && self.awaits_broker() {
             self.args.bootstrap_server.as_deref()
         } else {
@@ -304,7 +307,7 @@ impl Remote {
     pub(super) fn open(&self, path: Option<&Path>, wants_history: bool) -> anyhow::Result<Origin> {
         match self.fetch(wants_history)? {
             Some(cluster) => Ok(cluster),
-            None => Ok(files(path.unwrap_or_else(|| Path::new("")))?),
+            None => Ok(file_source(path.unwrap_or_else(|| Path::new("")))?),
         }
     }
 
@@ -333,7 +336,7 @@ impl Remote {
 
         let ran = observer.run();
         handle_signals_once()?;
-        let committed = ran?.context(STOPPED)?;
+        let committed = ran?.context(STOPPED_MESSAGE)?;
         Ok(Some(Origin::Cluster {
             servers: servers.to_owned(),
             dir,
@@ -363,7 +366,7 @@ impl Remote {
             return Ok(ClusterFacts::default());
         }
         let client = self.client_with(ClientOptions::default())?;
-        let answers = network::with_client(client, None, async |client| survey(client, &[]).await)?;
+        let answers = network::with_client(client, None, async |client| query_controllers(client, &[]).await)?;
         Ok(self.facts_of(answers))
     }
 
@@ -380,14 +383,15 @@ impl Remote {
 }
 
 /// The answers of the bootstrap servers, of `known`, and of all controllers that they name.
-pub(super) async fn survey(client: &Client, known: &[ControllerTarget]) -> Vec<Answer> {
+pub(super) async fn query_controllers(client: &Client, known: &[ControllerTarget]) -> Vec<Answer> {
     survey::survey(&client.settings, &client.servers, known).await
 }
 
 /// How this client config connects; `None` if it is invalid.
 fn describe_client_config(file: &Path) -> Option<ClientConfigFile> {
     let (protocol, is_of_node) = ClientConfig::protocol_in(file)?;
-    // Another command cannot read the same pipe.
+    // If the config was read from a pipe, a suggested command cannot read it again, so it gets a
+    // placeholder.
     let file = if file.is_file() {
         file.to_string_lossy().into_owned()
     } else {
@@ -406,7 +410,7 @@ fn handle_signals_once() -> anyhow::Result<()> {
     if IS_HANDLED.swap(true, Ordering::Relaxed) {
         return Ok(());
     }
-    exit_on_stop(|| report::abort(&anyhow!(STOPPED)))
+    exit_on_stop(|| report::abort(&anyhow!(STOPPED_MESSAGE)))
 }
 
 /// Loads the newest metadata, with `wants_history` also its timeline. Prints the notes.
@@ -422,7 +426,7 @@ pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<Past, Failure
 
 /// Returns the files at `path` as a source. Fails with a hint at `--bootstrap-controller` if `path`
 /// does not exist and looks like `HOST:PORT`.
-pub(super) fn files(path: &Path) -> Result<Origin, Failure> {
+pub(super) fn file_source(path: &Path) -> Result<Origin, Failure> {
     let name = path.to_string_lossy();
     let port = name.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
     if matches!(port, Some(Ok(_))) && !path.exists() {

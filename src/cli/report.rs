@@ -17,7 +17,7 @@ use kraftd_common::{Failure, FailureKind};
 use kraftd_diagnosis::Severity;
 use kraftd_storage::backup::archive;
 
-use super::fit::{self, TextLines};
+use super::fit::{self, WrappingWriter};
 use super::streams::{STDERR, STDOUT};
 use super::terminal::Text;
 use super::timeout::{self, TimedOut};
@@ -25,13 +25,13 @@ use super::{credentials, json_error};
 use crate::inspection::tree::text::one_line;
 use crate::runtime::stderr;
 
-const TITLE: &str = "kraftd:";
+const MESSAGE_PREFIX: &str = "kraftd:";
 
-const FAILURE: u8 = 1;
+const EXIT_FAILURE: u8 = 1;
 /// The exit code if the cluster has not served the command, or not in time.
-const UNAVAILABLE: u8 = 3;
+const EXIT_UNAVAILABLE: u8 = 3;
 
-/// The notes so far, if each may appear only once.
+/// The warnings that were printed so far. It is set only after [`suppress_repeated_notes`].
 static PRINTED_NOTES: OnceLock<Mutex<BTreeSet<String>>> = OnceLock::new();
 
 /// The remarks that are printed if the command fails.
@@ -44,7 +44,7 @@ static WITHHELD_REMARKS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 pub(super) struct StorageToolError(pub(super) anyhow::Error);
 
 /// Escapes control characters, which names from files and from the cluster can contain.
-fn plain(text: &str) -> String {
+fn escape_controls(text: &str) -> String {
     let lines: Vec<String> = text.split('\n').map(one_line).collect();
     lines.join("\n")
 }
@@ -58,7 +58,7 @@ pub(super) fn note(text: &str) {
         }
     }
     json_error::add_note(text);
-    say_titled(text);
+    print_prefixed(text);
 }
 
 /// From now on, [`note`] and [`remark`] print each text only once.
@@ -75,7 +75,7 @@ pub(super) fn remark(text: &str) {
 
 /// Like [`remark`], for a text that can explain a failure. Without a terminal, it is printed at the
 /// end of a command that has failed.
-pub(super) fn remark_unless_failed(text: &str) {
+pub(super) fn remark_or_defer(text: &str) {
     if STDERR.is_terminal {
         note(text);
     } else {
@@ -92,25 +92,25 @@ fn withheld_remarks() -> MutexGuard<'static, BTreeSet<String>> {
 /// Like [`remark`], but may repeat an earlier text.
 pub(super) fn progress(text: &str) {
     if STDERR.is_terminal {
-        say_titled(text);
+        print_prefixed(text);
     }
 }
 
-fn say_titled(text: &str) {
-    say(text, |out, first| {
-        out.titled(Severity::Advice, TITLE, first)
+fn print_prefixed(text: &str) {
+    print_to_stderr(text, |out, first| {
+        out.titled(Severity::Advice, MESSAGE_PREFIX, first)
     });
 }
 
 /// Prints an error after which the command goes on. A command that ends returns its error.
 pub(super) fn error(text: &str) {
     json_error::add_error(text);
-    say(text, |out, first| out.error(TITLE, first));
+    print_to_stderr(text, |out, first| out.error(MESSAGE_PREFIX, first));
 }
 
 /// Prints `text` to stderr; `write_first` formats its first line. The other lines can be commands,
 /// and stay whole.
-fn say(text: &str, write_first: fn(&mut Text, &str)) {
+fn print_to_stderr(text: &str, write_first: fn(&mut Text, &str)) {
     let mut out = Text::for_stderr();
     let mut lines = text.split('\n');
     write_first(&mut out, lines.next().unwrap_or_default());
@@ -121,8 +121,8 @@ fn say(text: &str, write_first: fn(&mut Text, &str)) {
 }
 
 /// Prints a sentence to stderr without a prefix, like Kafka's tools, whose texts scripts compare.
-pub(super) fn complain(sentence: &str) {
-    stderr::say(&plain(sentence));
+pub(super) fn eprint_plain(sentence: &str) {
+    stderr::say(&escape_controls(sentence));
 }
 
 /// Stdout, for the result of a command. After its first byte, neither `--timeout` nor an error
@@ -131,7 +131,7 @@ struct ResultOutput;
 
 impl Write for ResultOutput {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        timeout::lift();
+        timeout::disable();
         json_error::cancel();
         io::stdout().write(bytes)
     }
@@ -143,11 +143,11 @@ impl Write for ResultOutput {
 
 /// Writes to stdout. A closed pipe (`| head`) is not an error.
 pub(super) fn print(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
-    print_then(0, write)
+    print_with_code(0, write)
 }
 
 /// Writes to stdout and returns `code`, unless that failed.
-fn print_then(code: u8, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
+fn print_with_code(code: u8, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> ExitCode {
     let mut out = BufWriter::new(ResultOutput);
     match write(&mut out).and_then(|()| out.flush()) {
         Ok(()) => code.into(),
@@ -159,9 +159,9 @@ fn print_then(code: u8, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) ->
     }
 }
 
-/// Prints findings and returns `code`, unless that failed.
-pub(super) fn print_found(code: u8, text: impl AsRef<[u8]>) -> ExitCode {
-    print_then(code, |out| out.write_all(text.as_ref()))
+/// Prints `text` to stdout unchanged. Returns the exit code `code`, unless printing failed.
+pub(super) fn print_result(code: u8, text: impl AsRef<[u8]>) -> ExitCode {
+    print_with_code(code, |out| out.write_all(text.as_ref()))
 }
 
 /// Like [`print()`], for prose and tables: escapes each line, and wraps it in a terminal. JSON,
@@ -172,34 +172,35 @@ pub(super) fn print_lines(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) 
 
 /// Like [`print_lines`], for finished text. Returns `code`, unless printing failed.
 pub(super) fn print_text(code: u8, text: &str) -> ExitCode {
-    print_then(code, |out| {
+    print_with_code(code, |out| {
         write_lines(out, |out| out.write_all(text.as_bytes()))
     })
 }
 
 /// Like [`print_text`], but never wraps: for properties, and the output of Kafka's tools.
 pub(super) fn print_unwrapped(code: u8, text: &str) -> ExitCode {
-    print_found(code, plain(text))
+    print_result(code, escape_controls(text))
 }
 
 fn write_lines(
     out: &mut dyn Write,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut lines = TextLines::new(out, STDOUT.width());
+    let mut lines = WrappingWriter::new(out, STDOUT.width());
     write(&mut lines)?;
     lines.flush()
 }
 
 /// Prints help to stdout, or a mistake in the command line to stderr.
 pub(super) fn print_usage(error: &clap::Error) {
-    // clap quotes a wrong argument as it is, and its control characters must not pass as colour.
+    // clap repeats a wrong argument unescaped. If that has control characters, escape the whole
+    // message and print it without colour.
     let has_control = |(_, value): (_, &ContextValue)| match value {
         ContextValue::String(argument) => one_line(argument) != *argument,
         _ => false,
     };
     let text = if error.context().any(has_control) {
-        plain(&error.render().to_string())
+        escape_controls(&error.render().to_string())
     } else {
         error.render().ansi().to_string()
     };
@@ -212,7 +213,7 @@ pub(super) fn print_usage(error: &clap::Error) {
         (&STDOUT, Box::new(io::stdout()))
     };
     let text = match stream.width() {
-        Some(width) => fit::help(&text, width),
+        Some(width) => fit::wrap_help(&text, width),
         None => text,
     };
     // If the stream is closed, the message cannot be delivered.
@@ -221,15 +222,15 @@ pub(super) fn print_usage(error: &clap::Error) {
 
 /// The exit code of a command. Prints its error to stderr, after all pending log lines.
 pub(super) fn exit(result: anyhow::Result<ExitCode>) -> ExitCode {
-    timeout::lift();
+    timeout::disable();
     let code = match &result {
         // `ExitCode` does not tell its number.
         Ok(code) => (0..=u8::MAX).find(|number| ExitCode::from(*number) == *code),
         Err(failed) => Some(exit_code(failed)),
     };
-    let code = code.unwrap_or(FAILURE);
+    let code = code.unwrap_or(EXIT_FAILURE);
 
-    print_ending(code, result.as_ref().err());
+    print_error_and_advice(code, result.as_ref().err());
     code.into()
 }
 
@@ -239,22 +240,24 @@ pub(super) fn abort(failed: &anyhow::Error) -> ! {
     if failed.is::<TimedOut>() {
         json_error::mark_timed_out();
     }
-    print_ending(code, Some(failed));
+    print_error_and_advice(code, Some(failed));
 
-    // The copies of the metadata have secrets, and their owners will not drop them.
+    // The temporary copies of the metadata have secrets, and `exit` runs no destructor that would
+    // delete them.
     archive::remove_temporary_dirs_at_exit();
     std::process::exit(code.into())
 }
 
-/// Prints all that follows the result of a command, or takes its place.
-fn print_ending(code: u8, failed: Option<&anyhow::Error>) {
+/// Prints the last output of a command: deferred remarks, its error, advice about the client
+/// config, and the error document of `--json`.
+fn print_error_and_advice(code: u8, failed: Option<&anyhow::Error>) {
     if code != 0 {
         withheld_remarks().iter().for_each(|text| note(text));
     }
 
     let advice = credentials::closing_advice(failed.map(kind_of));
     match (failed, advice) {
-        (Some(failed), _) if failed.is::<StorageToolError>() => complain(&format!("{failed:#}")),
+        (Some(failed), _) if failed.is::<StorageToolError>() => eprint_plain(&format!("{failed:#}")),
         (Some(failed), advice) => {
             error(&format!("{failed:#}"));
             advice.iter().for_each(|advice| error(advice));
@@ -269,16 +272,17 @@ fn print_ending(code: u8, failed: Option<&anyhow::Error>) {
 
 fn exit_code(error: &anyhow::Error) -> u8 {
     if error.is::<TimedOut>() {
-        return UNAVAILABLE;
+        return EXIT_UNAVAILABLE;
     }
     match kind_of(error) {
-        FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => UNAVAILABLE,
-        FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => FAILURE,
-        FailureKind::Unreadable | FailureKind::TooNew => FAILURE,
+        FailureKind::Unreachable | FailureKind::Rejected | FailureKind::Denied => EXIT_UNAVAILABLE,
+        FailureKind::Invalid | FailureKind::NotFound | FailureKind::Hidden => EXIT_FAILURE,
+        FailureKind::Unreadable | FailureKind::TooNew => EXIT_FAILURE,
     }
 }
 
-/// The kind of the outermost [`Failure`]. Any other error is one of the arguments or the machine.
+/// The kind of the outermost [`Failure`] in `error`. An error without one counts as `Invalid`: a
+/// problem with the arguments or with this machine.
 pub(super) fn kind_of(error: &anyhow::Error) -> FailureKind {
     let mut causes = error.chain();
     let failure = causes.find_map(|cause| cause.downcast_ref::<Failure>());

@@ -17,7 +17,7 @@ use crate::runtime;
 /// What a way to start kraftd, such as in a container or as `java`, adds to the config and the
 /// messages.
 #[derive(Default)]
-pub(super) struct Platform {
+pub(super) struct LaunchContext {
     /// The first line of the log.
     pub(super) greeting: Option<String>,
     /// What the log4j config of the replaced JVM asks for.
@@ -30,7 +30,7 @@ pub(super) struct Platform {
     pub(super) advice: Option<&'static str>,
 }
 
-impl Platform {
+impl LaunchContext {
     /// The properties that replace those of the file. Flags win over variables.
     pub(super) fn overrides(&self, args: &StartArgs) -> Vec<Override> {
         let mut overrides = self.variables.clone();
@@ -43,7 +43,7 @@ impl Platform {
     }
 
     /// Reports the errors, and the warnings that may be their cause.
-    fn refuse(&self, findings: &[Finding], file: &Path) -> ExitCode {
+    fn report_invalid_config(&self, findings: &[Finding], file: &Path) -> ExitCode {
         let is_refused = |key: &str| {
             let mut refusals = findings.iter().filter(|finding| finding.refuses());
             refusals.any(|refusal| refusal.key == key)
@@ -72,7 +72,7 @@ impl Platform {
 }
 
 /// Runs the controller of a server.properties file.
-pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &StartArgs, platform: &LaunchContext) -> anyhow::Result<ExitCode> {
     let file = args
         .file
         .as_ref()
@@ -87,7 +87,7 @@ pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitC
 
     let (loaded, secured) = match configuration::load(file, &platform.overrides(args)) {
         Ok(loaded) => loaded,
-        Err(findings) => return Ok(platform.refuse(&findings, file)),
+        Err(findings) => return Ok(platform.report_invalid_config(&findings, file)),
     };
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
@@ -101,7 +101,7 @@ pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitC
         accept_lost_log: args.accept_lost_log,
         accepted_log: None,
         is_restored: args.restored,
-        keep_history: args.keep_history.or_else(choice_in_variable),
+        keep_history: args.keep_history.or_else(keep_history_from_env),
     };
     runtime::run(&loaded.config, secured, file, recovery, levels)?;
     Ok(ExitCode::SUCCESS)
@@ -109,7 +109,7 @@ pub(super) fn run(args: &StartArgs, platform: &Platform) -> anyhow::Result<ExitC
 
 /// The value of `--keep-history` from its environment variable. An invalid value only causes a
 /// warning, because only a running node can report the valid values.
-fn choice_in_variable() -> Option<Choice> {
+fn keep_history_from_env() -> Option<Choice> {
     let text = std::env::var(Choice::VARIABLE)
         .ok()
         .filter(|text| !text.is_empty())?;

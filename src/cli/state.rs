@@ -68,13 +68,13 @@ pub(super) fn run(args: &StateArgs) -> anyhow::Result<ExitCode> {
     let printed = match view.find(&selector) {
         Ok((_, node)) if args.json => report::print(|out| json::of(view, node).write_line(out)),
         Ok((_, node)) => report::print_lines(|out| text::write(view, node, out)),
-        Err(unknown) => explain(&unknown, view, args.json)?,
+        Err(unknown) => explain_no_match(&unknown, view, args.json)?,
     };
     Ok(past::exit_code(printed, &[&past]))
 }
 
 /// Explains that a selector matches nothing in the metadata tree.
-fn explain(unknown: &Unknown, view: View<'_>, is_json: bool) -> anyhow::Result<ExitCode> {
+fn explain_no_match(unknown: &Unknown, view: View<'_>, is_json: bool) -> anyhow::Result<ExitCode> {
     let name = unknown.name.split('/').next().unwrap_or_default();
     let topic = match &*unknown.path {
         "configs" => name.strip_prefix("TOPIC:"),

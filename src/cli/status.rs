@@ -8,9 +8,9 @@ use kraftd_core::types::NodeId;
 use kraftd_diagnosis::{Check, Scope, Severity, Subject, diagnose};
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, Extent, Wanted};
+use super::collect::{Collector, Extent, CollectOptions};
 use super::ignore::IgnoreArgs;
-use super::wait::{self, Outcome, TimeLimit};
+use super::wait::{self, AttemptResult, TimeLimit};
 use super::{report, status_text};
 use crate::inspection::source::client_changes::RecentChanges;
 
@@ -87,17 +87,18 @@ impl StatusArgs {
 }
 
 pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
-    let wanted = Wanted {
+    let wanted = CollectOptions {
         history: true,
         proof: false,
         min_isr: args.min_isr,
     };
     let collector = || Collector::new(&args.source, wanted);
-    wait::until_success(args.wait, collector, |collector| attempt(args, collector))
+    wait::until_success(args.wait, collector, |collector| check_once(args, collector))
 }
 
-fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<Outcome> {
-    // A mistake in the flags must show at once, also if the cluster does not respond yet.
+fn check_once(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<AttemptResult> {
+    // Parse the `--ignore` rules first, so that an invalid one is reported even if the cluster does
+    // not respond yet.
     let acceptance = args.ignore.acceptance()?;
 
     let extent = Extent {
@@ -147,12 +148,12 @@ fn attempt(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<O
     // A broker that is down now may later supply what the controllers deny, so waiting can help.
     let is_denied = verdict.problems().any(|found| found.check == Check::Denied)
         && seen.cluster.source.broker_failure().is_none();
-    // A drill never becomes healthy.
+    // The cluster of a restore drill never becomes healthy, so waiting cannot help.
     let is_loaded_drill = seen.cluster.source.is_drill && seen.cluster.source.has_metadata();
-    Ok(Outcome {
+    Ok(AttemptResult {
         code,
         output: text,
         reason: verdict.summary().to_owned(),
-        is_final: is_denied || is_loaded_drill || wait::is_metadata_barred(&seen.cluster),
+        is_final: is_denied || is_loaded_drill || wait::is_metadata_inaccessible(&seen.cluster),
     })
 }

@@ -1,4 +1,5 @@
-//! A verdict for a terminal: the answer, the other problems, losses, explanations, then advice.
+//! Formats the output of `kraftd status` for a terminal: the verdict, the other problems, possible
+//! message loss, explanations, then advice.
 
 use std::fmt::Display;
 
@@ -16,7 +17,7 @@ use crate::inspection::source::client_changes::RecentChanges;
 
 /// The line that `--all` adds for a healthy cluster: whether the leaders are balanced, whether the
 /// `metadata.version` is up to date, and which failures the cluster tolerates.
-fn reassurance(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
+fn healthy_cluster_summary(verdict: &Verdict, subject: &Subject<'_>) -> Option<String> {
     let applies = verdict.severity() == Severity::Healthy
         && subject.lists_all
         && subject.scope == Scope::Cluster
@@ -58,20 +59,20 @@ pub(super) fn text(
     connection: &Connection,
 ) -> String {
     let bootstrap = Bootstrap::Address(subject.map(Subject::image), connection);
-    let mut report = Report {
+    let mut report = StatusWriter {
         out: Text::for_stdout(),
         verdict,
         subject,
         bootstrap,
     };
 
-    report.answer(changes);
-    report.explanations();
-    report.advice();
+    report.write_verdict(changes);
+    report.write_explanations();
+    report.write_advice();
     report.out.out
 }
 
-struct Report<'a> {
+struct StatusWriter<'a> {
     out: Text,
     verdict: &'a Verdict,
     subject: Option<&'a Subject<'a>>,
@@ -83,8 +84,8 @@ fn is_prominent(finding: &&Finding) -> bool {
     finding.check == Check::ProtectionOff
 }
 
-impl Report<'_> {
-    fn answer(&mut self, changes: Option<&RecentChanges>) {
+impl StatusWriter<'_> {
+    fn write_verdict(&mut self, changes: Option<&RecentChanges>) {
         let verdict = self.verdict;
         let subject = self.subject;
         if let Some(totals) = verdict.totals() {
@@ -94,29 +95,29 @@ impl Report<'_> {
                 .titled(severity, &title, &format!("in total, {totals}."));
         }
         for entry in verdict.entries() {
-            self.entry(&entry);
+            self.write_problem(&entry);
         }
 
         match verdict.severity() {
             Severity::Healthy => {
-                let headline = lowercase(verdict.headline());
+                let headline = lowercase_first(verdict.headline());
                 self.out.titled(Severity::Healthy, "Healthy:", &headline);
             }
             Severity::Unknown if subject.is_some() => {
-                let overview = lowercase(verdict.overview());
+                let overview = lowercase_first(verdict.overview());
                 self.out.prose(0, &format!("As far as known: {overview}"));
             }
             _ if subject.is_none() => self.out.prose(0, verdict.overview()),
             _ => {}
         }
-        if let Some(line) = subject.and_then(|subject| reassurance(verdict, subject)) {
+        if let Some(line) = subject.and_then(|subject| healthy_cluster_summary(verdict, subject)) {
             self.out.prose(2, &line);
         }
 
         for finding in verdict.message_loss_findings() {
-            let text = format!("{} [{}]", lowercase(&finding.text), finding.check);
+            let text = format!("{} [{}]", lowercase_first(&finding.text), finding.check);
             self.out.titled(Severity::Degraded, "Possible loss:", &text);
-            self.details(finding, 2);
+            self.write_details(finding, 2);
         }
 
         let notes = verdict.mode_line().into_iter();
@@ -126,9 +127,9 @@ impl Report<'_> {
         }
 
         if let Some((changes, subject)) = changes.zip(subject) {
-            self.recent_changes(changes, subject.now);
+            self.write_recent_changes(changes, subject.now);
         }
-        self.coverage();
+        self.write_check_coverage();
         for found in verdict.findings().iter().filter(is_prominent) {
             let line = format!("{} {} [{}]", found.text, found.advice, found.check);
             self.out.prose(0, &line);
@@ -137,7 +138,7 @@ impl Report<'_> {
 
     /// Writes the recent changes, or nothing if the whole window is known to have none that can
     /// break clients.
-    fn recent_changes(&mut self, changes: &RecentChanges, now: Timestamp) {
+    fn write_recent_changes(&mut self, changes: &RecentChanges, now: Timestamp) {
         let mut indent = 0;
         if !changes.shown.is_empty() {
             let pointer = match changes.more() {
@@ -163,13 +164,13 @@ impl Report<'_> {
     }
 
     /// Writes one problem: what clients notice, what else is known of the node, and what to do.
-    fn entry(&mut self, entry: &Entry<'_>) {
+    fn write_problem(&mut self, entry: &Entry<'_>) {
         let lead = entry.lead_finding();
         let title = format!("{}:", entry.severity().title());
         let text = format!("{} [{}]", headline(lead, self.subject), lead.check);
         self.out.titled(entry.severity(), &title, &text);
 
-        self.effects(entry);
+        self.write_effects(entry);
         for other in entry.other_findings() {
             self.out
                 .prose(2, &format!("{} [{}]", other.text, other.check));
@@ -177,12 +178,12 @@ impl Report<'_> {
 
         if self.lists_all() {
             for finding in entry.findings() {
-                self.fix(finding, 2);
+                self.write_fix(finding, 2);
             }
             return;
         }
         for finding in entry.advising_findings() {
-            self.fix(finding, 2);
+            self.write_fix(finding, 2);
         }
         for warning in entry.warnings() {
             self.out.prose(2, warning);
@@ -190,11 +191,11 @@ impl Report<'_> {
     }
 
     /// Writes the effects on clients. Only the worst has examples, unless the user wants all.
-    fn effects(&mut self, entry: &Entry<'_>) {
+    fn write_effects(&mut self, entry: &Entry<'_>) {
         let mut counts = Vec::new();
         for (position, (_, effect)) in entry.effects().into_iter().enumerate() {
             if position == 0 || self.lists_all() {
-                self.effect(effect, 2);
+                self.write_effect(effect, 2);
             } else {
                 counts.push(format!("{}.", effect.count_text));
             }
@@ -205,9 +206,10 @@ impl Report<'_> {
         }
     }
 
-    /// Writes which checks were skipped. A healthy answer also says what it covers. So does the
-    /// answer about a topic, whose owner asks why an application fails.
-    fn coverage(&mut self) {
+    /// Writes which checks were skipped. For a healthy cluster or a single topic, it also writes
+    /// what was checked and what never is, because the user may be looking for the cause of a
+    /// client's failure.
+    fn write_check_coverage(&mut self) {
         let verdict = self.verdict;
         let scope = self.subject.map(|subject| subject.scope);
         let says_extent =
@@ -216,14 +218,14 @@ impl Report<'_> {
         match verdict.checked_line() {
             Some(line) if says_extent => {
                 self.out.prose(0, &line);
-                self.skipped_checks();
+                self.write_skipped_checks();
                 self.out.prose(0, verdict.not_covered_line());
             }
-            _ => self.skipped_checks(),
+            _ => self.write_skipped_checks(),
         }
     }
 
-    fn skipped_checks(&mut self) {
+    fn write_skipped_checks(&mut self) {
         let verdict = self.verdict;
         if !self.lists_all() {
             if let Some(line) = verdict.blind_spots() {
@@ -241,13 +243,13 @@ impl Report<'_> {
         }
     }
 
-    fn explanations(&mut self) {
+    fn write_explanations(&mut self) {
         let shown = self.subject.map_or(0, Subject::examples_max);
         let all = self.verdict.explanations();
         let shared = self.verdict.shared_remedies();
 
         for explanation in all.iter().take(shown) {
-            self.explanation(explanation, &shared);
+            self.write_explanation(explanation, &shared);
         }
         if all.len() > shown {
             let first = count(shown, "partition");
@@ -264,7 +266,7 @@ impl Report<'_> {
         }
     }
 
-    fn explanation(&mut self, explanation: &Explanation, shared: &[SharedRemedy<'_>]) {
+    fn write_explanation(&mut self, explanation: &Explanation, shared: &[SharedRemedy<'_>]) {
         self.out.row("");
         self.out.prose(0, &explanation.text);
         for (_, text) in &explanation.replicas {
@@ -283,7 +285,7 @@ impl Report<'_> {
         }
     }
 
-    fn advice(&mut self) {
+    fn write_advice(&mut self) {
         let advice = self.verdict.findings().iter().filter(|found| {
             !found.is_problem() && !found.check.reports_message_loss() && !is_prominent(found)
         });
@@ -297,15 +299,15 @@ impl Report<'_> {
             }
             self.out
                 .prose(2, &format!("{} [{}]", finding.text, finding.check));
-            self.details(finding, 4);
+            self.write_details(finding, 4);
         }
     }
 
-    fn details(&mut self, finding: &Finding, indent: usize) {
+    fn write_details(&mut self, finding: &Finding, indent: usize) {
         for effect in &finding.effects {
-            self.effect(effect, indent);
+            self.write_effect(effect, indent);
         }
-        self.fix(finding, indent);
+        self.write_fix(finding, indent);
     }
 
     /// Whether to print a list of `names` entries in full: `--all` was given, and the finding's
@@ -314,16 +316,16 @@ impl Report<'_> {
         self.lists_all() && names > EXAMPLES_MAX
     }
 
-    fn effect(&mut self, effect: &Effect, indent: usize) {
+    fn write_effect(&mut self, effect: &Effect, indent: usize) {
         self.out.prose(indent, &effect.text);
         if self.lists_in_full(effect.partitions.count) {
             let rows = topic_lines(effect.partitions.names());
-            self.whole_list(rows, effect.condition.label(), indent + 2);
+            self.write_topic_rows(rows, effect.condition.label(), indent + 2);
         }
     }
 
     /// Writes a row for each topic. Each has the `label`, because `grep` shows no heading.
-    fn whole_list(
+    fn write_topic_rows(
         &mut self,
         rows: impl IntoIterator<Item = impl Display>,
         label: &str,
@@ -335,12 +337,12 @@ impl Report<'_> {
     }
 
     /// Writes the advice and its commands, after the whole list of what they concern.
-    fn fix(&mut self, finding: &Finding, indent: usize) {
+    fn write_fix(&mut self, finding: &Finding, indent: usize) {
         if self.lists_in_full(finding.partitions.len()) {
             let rows = topic_lines(finding.partitions.iter().cloned());
-            self.whole_list(rows, finding.check.name(), indent + 2);
+            self.write_topic_rows(rows, finding.check.name(), indent + 2);
         } else if !finding.is_problem() && self.lists_in_full(finding.topics.len()) {
-            self.whole_list(&finding.topics, finding.check.name(), indent + 2);
+            self.write_topic_rows(&finding.topics, finding.check.name(), indent + 2);
         }
 
         self.out.prose(indent, &finding.advice.to_string());
@@ -350,7 +352,7 @@ impl Report<'_> {
     }
 }
 
-fn lowercase(sentence: &str) -> String {
+fn lowercase_first(sentence: &str) -> String {
     let mut letters = sentence.chars();
     let first = letters.next().map(|letter| letter.to_ascii_lowercase());
     first.into_iter().chain(letters).collect()
@@ -358,7 +360,7 @@ fn lowercase(sentence: &str) -> String {
 
 /// The text of a finding. If it ends with a time, this adds how long ago that was.
 fn headline(finding: &Finding, subject: Option<&Subject<'_>>) -> String {
-    let text = lowercase(&finding.text);
+    let text = lowercase_first(&finding.text);
     let now = subject.map(|subject| subject.now);
     match now.and_then(|now| Some(age_ms(finding.time_at_end_of_text()?, now))) {
         Some(ms) => format!("{}, {} ago.", text.trim_end_matches('.'), duration(ms)),

@@ -13,7 +13,7 @@ pub(super) static STDERR: LazyLock<Stream> = LazyLock::new(|| Stream::of(io::std
 
 pub(super) struct Stream {
     pub(super) is_terminal: bool,
-    /// Follows variables such as `NO_COLOR` and `TERM`.
+    /// Whether to use colour, according to variables such as `NO_COLOR` and `TERM`.
     pub(super) colour: ColorChoice,
     handle: Box<dyn AsFd + Send + Sync>,
 }

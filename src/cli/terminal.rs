@@ -9,16 +9,17 @@ use kraftd_diagnosis::Severity;
 use regex::Regex;
 use textwrap::core::display_width;
 
-use super::fit::{self, COLUMN_MIN};
+use super::fit::{self, COLUMN_WIDTH_MIN};
 use super::streams::{STDERR, STDOUT, Stream};
 use crate::inspection::tree::text::one_line;
 
 /// The maximum width of prose. Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;
-const COMMAND: Style = AnsiColor::Cyan.on_default();
+const COMMAND_STYLE: Style = AnsiColor::Cyan.on_default();
 
-/// Where an error goes on with a new sentence, the next address, or an instruction.
-static NEXT_PART: LazyLock<Regex> = LazyLock::new(|| {
+/// Matches the places at which an error message is split into lines: before a new sentence, the
+/// next address, or an instruction.
+static ERROR_LINE_BREAK: LazyLock<Regex> = LazyLock::new(|| {
     let verbs = "add|check|correct|give|move|name|pass|remove|run|set|start|stop|try|use|write";
     Regex::new(&format!(r"\. [A-Z`]|; at |[:;] (?:{verbs}) ")).expect("a valid pattern")
 });
@@ -99,7 +100,8 @@ impl Text {
         }
     }
 
-    /// Writes an empty line between items, which wrapped lines would otherwise blur.
+    /// Writes an empty line between two items, but only in a terminal, where wrapped lines make
+    /// them hard to tell apart.
     pub(super) fn separate(&mut self) {
         self.out.extend(self.width.map(|_| '\n'));
     }
@@ -107,7 +109,7 @@ impl Text {
     /// Writes a command on one line, so that it can be copied.
     pub(super) fn command(&mut self, indent: usize, command: &str) {
         self.out += &" ".repeat(indent);
-        self.push_styled(COMMAND, &one_line(command));
+        self.push_styled(COMMAND_STYLE, &one_line(command));
         self.out.push('\n');
     }
 
@@ -131,7 +133,7 @@ impl Text {
             self.push_styled(severity.map(style).unwrap_or_default(), &one_line(cell));
             column += display_width(cell);
         }
-        if self.width.is_some_and(|width| column + COLUMN_MIN > width) {
+        if self.width.is_some_and(|width| column + COLUMN_WIDTH_MIN > width) {
             self.out.push('\n');
             return self.prose(2, text);
         }
@@ -142,7 +144,7 @@ impl Text {
     pub(super) fn error(&mut self, title: &str, line: &str) {
         let mut ends = Vec::new();
         if self.width.is_some() {
-            ends.extend(NEXT_PART.find_iter(line).map(|part| part.start() + 1));
+            ends.extend(ERROR_LINE_BREAK.find_iter(line).map(|part| part.start() + 1));
         }
         ends.push(line.len());
 

@@ -1,7 +1,7 @@
 //! `--timeout`: ends a command that has no result after a time, whatever it is waiting for.
 //!
 //! A thread of its own ends the process, so no request, name lookup or retry can outlast the limit.
-//! A command calls [`lift`] before it writes its result, so that the result is never cut off.
+//! A command calls [`disable`] before it writes its result, so that the result is never cut off.
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,27 +10,27 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Arg, ArgMatches, Command};
 
-const ARGUMENT: &str = "time_limit";
+const ARGUMENT_ID: &str = "time_limit";
 const HELP: &str = "Give up and exit with 3 after this time, such as 30s";
 
 /// The commands that contact nodes, but take no bootstrap address.
 const WITHOUT_BOOTSTRAP: [&str; 3] = ["health", "move", "apply"];
 
-static PROGRESS: Mutex<Progress> = Mutex::new(Progress {
-    is_lifted: false,
+static STATE: Mutex<TimeoutState> = Mutex::new(TimeoutState {
+    is_disabled: false,
     detail: None,
 });
 
-/// How far the command has come. The thread that ends the process keeps this locked, which stops
-/// the command at its next step that has an effect.
-struct Progress {
-    is_lifted: bool,
-    /// A sentence for the error.
+/// The state that a command shares with the timeout thread. After the timeout, that thread keeps
+/// the lock until the process ends, which blocks the command before its next step with an effect.
+struct TimeoutState {
+    is_disabled: bool,
+    /// A sentence that is added to the timeout's error message.
     detail: Option<String>,
 }
 
-fn progress() -> MutexGuard<'static, Progress> {
-    PROGRESS.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock_state() -> MutexGuard<'static, TimeoutState> {
+    STATE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[derive(Debug)]
@@ -74,14 +74,14 @@ pub(super) fn add_flag(all: Command) -> Command {
             return command;
         }
 
-        let flag = Arg::new(ARGUMENT).long("timeout").value_name("TIME");
+        let flag = Arg::new(ARGUMENT_ID).long("timeout").value_name("TIME");
         command.arg(flag.value_parser(parse_limit).help(HELP))
     })
 }
 
 /// Starts the time limit, if the arguments of the command have one. `end` must end the process.
 pub(super) fn start(arguments: &ArgMatches, end: fn(TimedOut) -> !) -> anyhow::Result<()> {
-    let Ok(Some(&limit)) = arguments.try_get_one::<Duration>(ARGUMENT) else {
+    let Ok(Some(&limit)) = arguments.try_get_one::<Duration>(ARGUMENT_ID) else {
         return Ok(());
     };
 
@@ -89,8 +89,8 @@ pub(super) fn start(arguments: &ArgMatches, end: fn(TimedOut) -> !) -> anyhow::R
         #[expect(clippy::disallowed_methods, reason = "the time is the condition")]
         std::thread::sleep(limit);
 
-        let mut progress = progress();
-        if !progress.is_lifted {
+        let mut progress = lock_state();
+        if !progress.is_disabled {
             let detail = progress.detail.take();
             end(TimedOut { limit, detail });
         }
@@ -100,13 +100,13 @@ pub(super) fn start(arguments: &ArgMatches, end: fn(TimedOut) -> !) -> anyhow::R
     spawned.map(drop).context("cannot start the --timeout")
 }
 
-/// Lets the command finish, however long that takes. Never returns if the time is already over.
-pub(super) fn lift() {
-    progress().is_lifted = true;
+/// Disables the timeout, so that the command can finish. Never returns if the time is already over.
+pub(super) fn disable() {
+    lock_state().is_disabled = true;
 }
 
 /// Sets the sentence that the error will have if the time runs out. Never returns if the time is
 /// already over, so a change cannot begin without its warning.
 pub(super) fn set_detail(sentence: String) {
-    progress().detail = Some(sentence);
+    lock_state().detail = Some(sentence);
 }

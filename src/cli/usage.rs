@@ -67,7 +67,7 @@ pub(super) struct LogArgs {
 }
 
 /// The exit code for a wrong command line.
-pub(super) const WRONG_USAGE: u8 = 2;
+pub(super) const EXIT_WRONG_USAGE: u8 = 2;
 
 /// Commands of `kafka-storage.sh`, whose exit code for wrong usage is 1.
 const STORAGE_COMMANDS: [&str; 5] = [
@@ -78,12 +78,12 @@ const STORAGE_COMMANDS: [&str; 5] = [
     "feature-dependencies",
 ];
 
-const NO_DAEMON: &str = "-daemon is not supported, kraftd stays in the foreground: use a service \
-                         manager, or `nohup kraftd FILE >kraftd.log 2>&1 &`";
+const DAEMON_FLAG_ERROR: &str = "-daemon is not supported, kraftd stays in the foreground: use a \
+    service manager, or `nohup kraftd FILE >kraftd.log 2>&1 &`";
 
 /// The message for a malformed `--override`. clap's would repeat the argument, which can hold a
 /// password.
-fn invalid_override(error: &clap::Error) -> Option<String> {
+fn invalid_override_message(error: &clap::Error) -> Option<String> {
     let option = error.get(ContextKind::InvalidArg)?.to_string();
     let cause = error.source()?;
     option
@@ -93,7 +93,7 @@ fn invalid_override(error: &clap::Error) -> Option<String> {
 
 /// The message for a stray argument of a `format` that has a password. clap's would repeat the
 /// argument, which can be the part of an unquoted `--add-scram` after a space.
-fn split_credential(error: &clap::Error, words: &[OsString]) -> Option<String> {
+fn unquoted_scram_message(error: &clap::Error, words: &[OsString]) -> Option<String> {
     let argument = error.get(ContextKind::InvalidArg)?.to_string();
     let is_stray = error.kind() == ErrorKind::UnknownArgument && !argument.starts_with("--");
     let is_format = words.get(1).is_some_and(|command| command == "format");
@@ -113,9 +113,9 @@ pub(super) fn usage(error: &clap::Error) -> ExitCode {
     let words = Vec::from_iter(std::env::args_os());
     let is_daemon = |word: &OsString| word == "-daemon" || word == "--daemon";
     let advice = if words.iter().any(is_daemon) {
-        Some(NO_DAEMON.to_owned())
+        Some(DAEMON_FLAG_ERROR.to_owned())
     } else {
-        invalid_override(error).or_else(|| split_credential(error, &words))
+        invalid_override_message(error).or_else(|| unquoted_scram_message(error, &words))
     };
     match advice {
         Some(sentence) if error.use_stderr() => report::note(&sentence),
@@ -148,7 +148,7 @@ pub(super) fn usage(error: &clap::Error) -> ExitCode {
     if command.is_some_and(|name| STORAGE_COMMANDS.contains(&name)) {
         ExitCode::FAILURE
     } else {
-        ExitCode::from(WRONG_USAGE)
+        ExitCode::from(EXIT_WRONG_USAGE)
     }
 }
 
@@ -161,7 +161,7 @@ mod tests {
         let message = |line: &str| {
             let words = Vec::from_iter(line.split(' ').map(OsString::from));
             let parsed = crate::cli::command().try_get_matches_from(&words);
-            split_credential(&parsed.unwrap_err(), &words)
+            unquoted_scram_message(&parsed.unwrap_err(), &words)
         };
 
         let split = message("kraftd format -c a -t b -S SCRAM-SHA-256=[name=a, password=hunter2]");

@@ -10,25 +10,25 @@ use kraftd_config::PropertyOrigin;
 use kraftd_config::client::{BootstrapAddresses, ConfigSource, NamedBy, PeerKind};
 
 use super::credentials::ConfigSources;
-use super::profile::{Profile, Profiles, Side};
+use super::profile::{Profile, Profiles, ProfileFile};
 
-const CONTROLLERS: &str = "bootstrap-controller";
-const BROKERS: &str = "bootstrap-server";
-const CONFIG: &str = "command-config";
-const BROKER_CONFIG: &str = "broker-config";
-const PROFILE: &str = "profile";
+const CONTROLLERS_FLAG: &str = "bootstrap-controller";
+const BROKERS_FLAG: &str = "bootstrap-server";
+const CONFIG_FLAG: &str = "command-config";
+const BROKER_CONFIG_FLAG: &str = "broker-config";
+const PROFILE_FLAG: &str = "profile";
 /// The commands that need the brokers. The others work sooner without them, if they know the
 /// controllers.
-const NEEDING_BROKERS: [&str; 6] = ["status", "can-stop", "plan", "elect", "access", "observe"];
+const COMMANDS_NEEDING_BROKERS: [&str; 6] = ["status", "can-stop", "plan", "elect", "access", "observe"];
 
-/// A command line that gets more options.
-struct Words<'a> {
+/// A command line to which the default connection options are added.
+struct CommandLine<'a> {
     all: &'a Command,
     words: Vec<OsString>,
     sources: ConfigSources,
 }
 
-impl Words<'_> {
+impl CommandLine<'_> {
     fn parse(&self, words: &[OsString]) -> Result<clap::ArgMatches, clap::Error> {
         self.all.clone().try_get_matches_from(words)
     }
@@ -44,12 +44,12 @@ impl Words<'_> {
     }
 
     fn has_address(&self) -> bool {
-        self.value(CONTROLLERS).is_some() || self.value(BROKERS).is_some()
+        self.value(CONTROLLERS_FLAG).is_some() || self.value(BROKERS_FLAG).is_some()
     }
 
     /// The command line with `flag` added; `None` if the command has no such flag, or has it
     /// already.
-    fn with(&self, flag: &str, value: OsString) -> Option<Vec<OsString>> {
+    fn with_flag(&self, flag: &str, value: OsString) -> Option<Vec<OsString>> {
         let mut word = OsString::from(format!("--{flag}="));
         word.push(value);
         let mut longer = self.words.clone();
@@ -66,7 +66,7 @@ impl Words<'_> {
     }
 
     fn add(&mut self, flag: &str, value: Option<OsString>) {
-        if let Some(longer) = value.and_then(|value| self.with(flag, value)) {
+        if let Some(longer) = value.and_then(|value| self.with_flag(flag, value)) {
             self.words = longer;
         }
     }
@@ -77,22 +77,22 @@ impl Words<'_> {
         let has_source = |matches: clap::ArgMatches| match matches.subcommand() {
             Some(("state", args)) => {
                 let source = args.get_one::<PathBuf>("source");
-                source.is_some_and(|path| is_file(path))
+                source.is_some_and(|path| looks_like_path(path))
             }
             _ => true,
         };
 
         !self.has_address()
-            && self.with(CONTROLLERS, "HOST:1".into()).is_some()
+            && self.with_flag(CONTROLLERS_FLAG, "HOST:1".into()).is_some()
             && !self.parse(&self.words).is_ok_and(has_source)
     }
 
     fn add_addresses(&mut self, profile: &Profile) {
-        let servers = |side: &Option<Side>| Some(side.as_ref()?.servers.as_ref()?.into());
-        self.add(CONTROLLERS, servers(&profile.controllers));
-        let needs_brokers = NEEDING_BROKERS.iter().any(|name| self.words[1] == *name);
-        if needs_brokers || self.value(CONTROLLERS).is_none() {
-            self.add(BROKERS, servers(&profile.brokers));
+        let servers = |side: &Option<ProfileFile>| Some(side.as_ref()?.servers.as_ref()?.into());
+        self.add(CONTROLLERS_FLAG, servers(&profile.controllers));
+        let needs_brokers = COMMANDS_NEEDING_BROKERS.iter().any(|name| self.words[1] == *name);
+        if needs_brokers || self.value(CONTROLLERS_FLAG).is_none() {
+            self.add(BROKERS_FLAG, servers(&profile.brokers));
         }
         for side in profile.controllers.iter().chain(&profile.brokers) {
             self.add("ignore", side.ignore.as_ref().map(Into::into));
@@ -102,7 +102,7 @@ impl Words<'_> {
     /// Records what has named the client configs that the command line has gained since the last
     /// call. `named_by` gets the name of the option.
     fn record_sources(&mut self, named_by: impl Fn(&str) -> NamedBy) {
-        let [command_config, broker_config] = [CONFIG, BROKER_CONFIG].map(|option| {
+        let [command_config, broker_config] = [CONFIG_FLAG, BROKER_CONFIG_FLAG].map(|option| {
             let file = self.value(option)?;
             Some(Arc::new(ConfigSource::new(file.into(), named_by(option))))
         });
@@ -119,10 +119,10 @@ impl Words<'_> {
         let [controllers, brokers] = sides.map(|side| Some(side?.file.into()));
         match controllers {
             Some(file) => {
-                self.add(CONFIG, Some(file));
-                self.add(BROKER_CONFIG, brokers);
+                self.add(CONFIG_FLAG, Some(file));
+                self.add(BROKER_CONFIG_FLAG, brokers);
             }
-            None => self.add(CONFIG, brokers),
+            None => self.add(CONFIG_FLAG, brokers),
         }
     }
 }
@@ -133,7 +133,7 @@ fn variable_of(option: &str) -> String {
 }
 
 #[derive(Debug)]
-pub(super) struct Completed {
+pub(super) struct CompletedCommandLine {
     pub(super) words: Vec<OsString>,
     /// The profile that has supplied an address or a client config.
     pub(super) profile: Option<String>,
@@ -145,18 +145,18 @@ pub(super) struct Completed {
 ///
 /// # Errors
 /// The profile that applies is missing or has a mistake.
-pub(super) fn complete(
+pub(super) fn add_connection_defaults(
     all: &Command,
     words: Vec<OsString>,
     variable: impl Fn(&str) -> Option<OsString>,
-) -> anyhow::Result<Completed> {
-    let mut line = Words {
+) -> anyhow::Result<CompletedCommandLine> {
+    let mut line = CommandLine {
         all,
         words,
         sources: ConfigSources::default(),
     };
-    if line.words.get(1).is_some_and(|command| command == PROFILE) {
-        return Ok(Completed {
+    if line.words.get(1).is_some_and(|command| command == PROFILE_FLAG) {
+        return Ok(CompletedCommandLine {
             words: line.words,
             profile: None,
             sources: line.sources,
@@ -164,7 +164,7 @@ pub(super) fn complete(
     }
     line.record_sources(|option| NamedBy::Flag(format!("--{option}")));
 
-    let flag = line.value(PROFILE);
+    let flag = line.value(PROFILE_FLAG);
     // With `--profile`, the variables of these options do not apply.
     let from_variable = |option: &str| {
         variable(&variable_of(option)).filter(|value| !value.is_empty() && flag.is_none())
@@ -172,14 +172,14 @@ pub(super) fn complete(
     let profiles = Profiles::locate(&variable);
     let mut name = flag
         .clone()
-        .or_else(|| Some(from_variable(PROFILE)?.to_string_lossy().into()));
+        .or_else(|| Some(from_variable(PROFILE_FLAG)?.to_string_lossy().into()));
 
-    let has_default = from_variable(CONTROLLERS).is_some() || from_variable(BROKERS).is_some();
+    let has_default = from_variable(CONTROLLERS_FLAG).is_some() || from_variable(BROKERS_FLAG).is_some();
     let is_wanted = has_default || name.is_some() || profiles.current().is_some();
     let mut lacks_address = is_wanted && line.lacks_source();
     if lacks_address && has_default {
-        line.add(CONTROLLERS, from_variable(CONTROLLERS));
-        line.add(BROKERS, from_variable(BROKERS));
+        line.add(CONTROLLERS_FLAG, from_variable(CONTROLLERS_FLAG));
+        line.add(BROKERS_FLAG, from_variable(BROKERS_FLAG));
         lacks_address = false;
     }
 
@@ -197,8 +197,8 @@ pub(super) fn complete(
     }
 
     if line.has_address() || line.words.get(1).is_some_and(|command| command == "health") {
-        line.add(CONFIG, from_variable(CONFIG));
-        line.add(BROKER_CONFIG, from_variable(BROKER_CONFIG));
+        line.add(CONFIG_FLAG, from_variable(CONFIG_FLAG));
+        line.add(BROKER_CONFIG_FLAG, from_variable(BROKER_CONFIG_FLAG));
         line.record_sources(|option| NamedBy::Variable(variable_of(option)));
     }
     if let Some((name, profile)) = name.as_ref().zip(profile) {
@@ -206,7 +206,7 @@ pub(super) fn complete(
         line.record_sources(|_| NamedBy::Profile(name.clone()));
     }
 
-    Ok(Completed {
+    Ok(CompletedCommandLine {
         words: line.words,
         profile: name,
         sources: line.sources,
@@ -214,7 +214,8 @@ pub(super) fn complete(
 }
 
 /// The value of `--bootstrap-controller` or `--bootstrap-server` with its origin, which is the
-/// variable if [`complete`] has taken it from there. A profile's addresses are checked already.
+/// variable if [`add_connection_defaults`] has taken it from there. A profile's addresses are
+/// checked already.
 pub(super) fn addresses(text: &str, peers: PeerKind) -> BootstrapAddresses<'_> {
     let (flag, variable) = match peers {
         PeerKind::Controllers => ("--bootstrap-controller", "KRAFTD_BOOTSTRAP_CONTROLLER"),
@@ -237,7 +238,7 @@ pub(super) fn addresses(text: &str, peers: PeerKind) -> BootstrapAddresses<'_> {
 
 /// Whether `path` exists or is meant as a file: it starts with `.` or `..`, or with an existing
 /// top-level directory such as `/var`.
-fn is_file(path: &Path) -> bool {
+fn looks_like_path(path: &Path) -> bool {
     let top: PathBuf = path.components().take(2).collect();
     path.exists()
         || path.starts_with(".")
@@ -286,7 +287,7 @@ mod tests {
                 .into_iter()
                 .chain(line.split(' '))
                 .map(Into::into);
-            let completed = complete(&super::super::command(), words.collect(), variable);
+            let completed = add_connection_defaults(&super::super::command(), words.collect(), variable);
             let words = completed.unwrap().words;
             let expected = if expected.is_empty() { line } else { &expected };
             assert_eq!(words[1..].join(" ".as_ref()), expected);

@@ -19,7 +19,7 @@ use crate::inspection::tree::leaf::provenance_json;
 /// Reads the voters and the `kraft.version` from the files of `origin`, as they were at the last
 /// offset of `past`. Fails if `past` has no records or no `metadata.version`, because no cluster
 /// that has started has such metadata.
-pub(crate) fn quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
+pub(crate) fn read_quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
         bail!(
@@ -83,7 +83,7 @@ pub(crate) fn with_progress(past: &Past, sink: RecordSink<'_>) -> impl FnMut(Ver
 }
 
 /// Runs the checks of `fsck` on a new directory.
-pub(crate) fn check(dir: &Path) -> anyhow::Result<()> {
+pub(crate) fn verify_log_dir(dir: &Path) -> anyhow::Result<()> {
     let report = verify::<Metadata>(dir, &mut phase("Checking"))?;
     let mut findings = report.findings.iter();
     if let Some(finding) = findings.find(|found| found.severity > Severity::Note) {

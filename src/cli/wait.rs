@@ -14,9 +14,9 @@ use super::report;
 use super::timeout::{self, parse_duration};
 
 /// The shortest pause between two attempts.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The shortest time between two progress notes that differ only in their numbers.
-const FIGURES_INTERVAL: Duration = Duration::from_secs(15);
+const SIMILAR_NOTE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The value of `--wait`.
 #[derive(Clone, Copy, Debug)]
@@ -29,11 +29,12 @@ impl TimeLimit {
     }
 }
 
-/// The flag as clap has parsed it: it can be absent, or lack its value.
+/// The `--wait` flag as clap has parsed it: `None` if it is absent, `Some(None)` if it has no time
+/// limit.
 pub(super) type WaitFlag = Option<Option<TimeLimit>>;
 
 /// The clock and the progress notes of a command that repeats its question.
-pub(super) struct Wait {
+pub(super) struct RetryTimer {
     limit: Duration,
     start: Instant,
     attempt_start: Instant,
@@ -41,7 +42,7 @@ pub(super) struct Wait {
     last_note: Option<(String, Instant)>,
 }
 
-impl Wait {
+impl RetryTimer {
     /// Begins the first attempt.
     pub(super) fn begin(flag: WaitFlag) -> Self {
         let limit = match flag {
@@ -82,7 +83,7 @@ impl Wait {
         }
 
         // An attempt can copy the metadata, so a large cluster is asked less often.
-        let pause = PAUSE.max(2 * self.attempt_start.elapsed());
+        let pause = RETRY_INTERVAL_MIN.max(2 * self.attempt_start.elapsed());
         sleep(pause.min(self.time_left()));
         self.attempt_start = now();
     }
@@ -92,11 +93,11 @@ impl Wait {
 /// alone renew a note only now and then.
 fn needs_new_note(last: &str, reason: &str, since_last: Duration) -> bool {
     let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
-    last != reason && (since_last >= FIGURES_INTERVAL || words(last) != words(reason))
+    last != reason && (since_last >= SIMILAR_NOTE_INTERVAL || words(last) != words(reason))
 }
 
 /// The result of one attempt.
-pub(super) struct Outcome {
+pub(super) struct AttemptResult {
     pub(super) code: u8,
     /// The text for stdout.
     pub(super) output: Vec<u8>,
@@ -125,9 +126,9 @@ impl AsRef<Remote> for Collector<'_> {
 pub(super) fn until_success<C: AsRef<Remote>>(
     flag: WaitFlag,
     client: impl Fn() -> C,
-    attempt: impl Fn(&mut C) -> anyhow::Result<Outcome>,
+    attempt: impl Fn(&mut C) -> anyhow::Result<AttemptResult>,
 ) -> anyhow::Result<ExitCode> {
-    let mut wait = Wait::begin(flag);
+    let mut wait = RetryTimer::begin(flag);
     loop {
         let mut client = client();
         let reason = match attempt(&mut client) {
@@ -135,7 +136,7 @@ pub(super) fn until_success<C: AsRef<Remote>>(
                 if outcome.code != 0 && flag.is_some() && wait.is_over() {
                     report::note("the time limit of --wait has passed");
                 }
-                return Ok(report::print_found(outcome.code, outcome.output));
+                return Ok(report::print_result(outcome.code, outcome.output));
             }
             Ok(outcome) => outcome.reason,
             Err(error) if wait.is_over() || !is_transient(&error, client.as_ref()) => {
@@ -154,7 +155,7 @@ fn is_transient(error: &anyhow::Error, remote: &Remote) -> bool {
         // A broker that has not registered yet is not found.
         FailureKind::Unreachable | FailureKind::Rejected | FailureKind::NotFound => true,
         // `Remote::brokers` reports brokers that do not respond as `Invalid`, a wrong address.
-        FailureKind::Invalid => remote.lacks_only_entrance(),
+        FailureKind::Invalid => remote.is_bootstrap_unreachable(),
         FailureKind::Denied
         | FailureKind::Hidden
         | FailureKind::TooNew
@@ -162,8 +163,9 @@ fn is_transient(error: &anyhow::Error, remote: &Remote) -> bool {
     }
 }
 
-/// Whether only another client config, permission or release lets a command use its sources.
-pub(super) fn is_metadata_barred(facts: &ClusterFacts) -> bool {
+/// Whether the metadata stays inaccessible until the user changes the client config, the
+/// permissions or the release, so that waiting cannot help.
+pub(super) fn is_metadata_inaccessible(facts: &ClusterFacts) -> bool {
     let source = &facts.source;
     if source.has_refused(NamedSource::Controllers) {
         return true;

@@ -19,7 +19,7 @@ use kraftd_security::auth::oauth::Origin;
 use kraftd_security::transport::{Tls, oauth, wall_clock};
 
 use super::peers;
-use super::security::{self, Secured};
+use super::security::{self, SecurityContext};
 
 /// The default of [`API_TIMEOUT`] in Kafka's tools.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ pub struct Client {
     pub(super) api_timeout: Option<Duration>,
     /// The config of an observer's replica of the log.
     pub(super) config: Config,
-    pub(super) secured: Secured,
+    pub(super) secured: SecurityContext,
     /// The TLS and SASL configs from which [`Self::secured`] was loaded.
     pub(super) security_configs: Arc<Scope>,
     /// The client config, if a running node reloads it.
@@ -181,7 +181,7 @@ fn load_outgoing(config: &ClientConfig, findings: &mut Vec<Finding>) -> Outgoing
                     let section = scope.jaas_section();
                     outgoing.names.jaas_section = section.map(|section| section.name.clone());
                 }
-                outgoing.login = Some(shared_login(&config.security, login));
+                outgoing.login = Some(shared_oauth_login(&config.security, login));
             }
             Err(refusals) => findings.extend(refusals),
         }
@@ -189,10 +189,10 @@ fn load_outgoing(config: &ClientConfig, findings: &mut Vec<Finding>) -> Outgoing
     outgoing
 }
 
-/// Returns the first login of this process with the same SASL configs, if `login` gets its tokens
-/// from an identity provider; else `login` itself. A command loads a new client for each step, and
-/// providers limit how many tokens they issue.
-fn shared_login(scope: &Scope, login: Arc<ClientLogin>) -> Arc<ClientLogin> {
+/// If `login` gets its tokens from an identity provider, returns the first `ClientLogin` of this
+/// process with the same SASL configs; else `login` itself. A command loads a new client for each
+/// step, and providers limit how many tokens they issue.
+fn shared_oauth_login(scope: &Scope, login: Arc<ClientLogin>) -> Arc<ClientLogin> {
     type SaslConfigs = Vec<Option<String>>;
     static LOGINS: Mutex<BTreeMap<SaslConfigs, Arc<ClientLogin>>> = Mutex::new(BTreeMap::new());
 

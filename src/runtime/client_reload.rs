@@ -14,15 +14,16 @@ use tokio::time::sleep;
 
 use super::client::Client;
 use super::logins::broker_client;
-use super::security::{PERIOD, REMOTE_PERIODS};
+use super::security::{RELOAD_INTERVAL, INTERVALS_PER_REMOTE_READ};
 
-/// Why a changed file does not replace the one in use.
+/// Why a changed client config does not replace the one in use.
 #[derive(Debug, thiserror::Error)]
-enum Unusable {
+enum ReloadError {
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))]
     Invalid(Vec<Finding>),
-    /// The protocol selects the brokers' listener, and the start has decided by the credentials
-    /// whether the status page needs a token.
+    /// These changes cannot be applied at runtime: the protocol selects the brokers' listener, and
+    /// the node has decided at its start, by whether it has credentials, if the status page needs a
+    /// token.
     #[error("another security.protocol, or a first keystore, needs a restart")]
     NeedsRestart,
     #[error("the certificate in its keystore has expired")]
@@ -40,23 +41,23 @@ pub(super) fn keep_current(
 ) -> PeerSettings {
     let settings = client.settings.clone();
     if let Some(file) = client.reloaded_file.take() {
-        tokio::spawn(follow(file, client, on_reload));
+        tokio::spawn(watch_config_file(file, client, on_reload));
     } else {
         client.secured.keep_current(&client.config).detach_all();
     }
     settings
 }
 
-async fn follow(file: String, mut client: Client, on_reload: impl Fn()) {
+async fn watch_config_file(file: String, mut client: Client, on_reload: impl Fn()) {
     let in_use = client.settings.outgoing.clone();
     let mut _renewals = client.secured.keep_current(&client.config);
     let mut last_warning = None;
 
     loop {
         let is_remote = client.config.provided.is_remote();
-        sleep(PERIOD * if is_remote { REMOTE_PERIODS } else { 1 }).await;
+        sleep(RELOAD_INTERVAL * if is_remote { INTERVALS_PER_REMOTE_READ } else { 1 }).await;
 
-        match load_successor(&file, &client).await {
+        match load_if_changed(&file, &client).await {
             Ok(None) => last_warning = None,
             Ok(Some(successor)) => {
                 client = successor;
@@ -67,7 +68,8 @@ async fn follow(file: String, mut client: Client, on_reload: impl Fn()) {
                 on_reload();
                 tracing::info!("Reloaded the client config {}", OneLine(&file));
             }
-            // The next round tries again, because the file may name a keystore that is yet to come.
+            // The next round tries again, because the file may name a keystore that does not exist
+            // yet.
             Err(why) => {
                 let warning = Some(why.to_string());
                 if warning != last_warning {
@@ -84,34 +86,35 @@ async fn follow(file: String, mut client: Client, on_reload: impl Fn()) {
 }
 
 /// Loads the client that `file` describes now; `None` if that is still `current`.
-async fn load_successor(file: &str, current: &Client) -> Result<Option<Client>, Unusable> {
+async fn load_if_changed(file: &str, current: &Client) -> Result<Option<Client>, ReloadError> {
     let path = file.to_owned();
     let configs = Arc::clone(&current.security_configs);
     let loaded = spawn_blocking(move || has_changed(&path, &configs).then(|| broker_client(&path)));
     let successor = match loaded.await {
         Ok(None) => return Ok(None),
         Ok(Some((Some(successor), _))) => successor,
-        Ok(Some((None, findings))) => return Err(Unusable::Invalid(findings)),
-        Err(panic) => return Err(Unusable::Failed(panic.into())),
+        Ok(Some((None, findings))) => return Err(ReloadError::Invalid(findings)),
+        Err(panic) => return Err(ReloadError::Failed(panic.into())),
     };
 
     let gains_credentials = successor.has_credentials() && !current.has_credentials();
     if successor.settings.protocol() != current.settings.protocol() || gains_credentials {
-        return Err(Unusable::NeedsRestart);
+        return Err(ReloadError::NeedsRestart);
     }
 
     let outgoing = successor.settings.outgoing.current();
     let expiry = outgoing.tls.as_ref().and_then(Tls::expiry);
     if expiry.is_some_and(|expiry| expiry.urgency(wall_clock()) == Urgency::Expired) {
-        return Err(Unusable::ExpiredCertificate);
+        return Err(ReloadError::ExpiredCertificate);
     }
 
     let token = successor.await_token().await;
-    token.map_err(|failure| Unusable::Failed(failure.into()))?;
+    token.map_err(|failure| ReloadError::Failed(failure.into()))?;
     Ok(Some(successor))
 }
 
-/// Compares values and not the file, because a config provider may supply the password.
+/// Whether the TLS and SASL configs in `file` differ from those in use. It compares the resolved
+/// values, because a config provider can change a password without a change of the file.
 fn has_changed(file: &str, in_use: &Scope) -> bool {
     let read = ClientConfig::for_brokers(Path::new(file));
     !read.is_ok_and(|config| config.security.has_same_configs(in_use))

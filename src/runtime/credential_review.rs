@@ -1,4 +1,5 @@
-//! Keeps the part of a controller's report current that says whose credentials may no longer pass.
+//! Regularly finds the nodes whose credentials may be rejected at their next authentication, and
+//! publishes them in this controller's report.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -15,7 +16,7 @@ use crate::inspection::source::live::Live;
 
 /// The interval between two reviews. It is short, because a script may run `can-stop` right after
 /// it has changed a password.
-const PERIOD: Duration = Duration::from_millis(500);
+const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Repeats the review until the node ends.
 pub(super) async fn keep_reviewing(live: Weak<Live>, mut review: CredentialReview) {
@@ -30,7 +31,8 @@ pub(super) async fn keep_reviewing(live: Weak<Live>, mut review: CredentialRevie
         (review, report) = match reviewed.await {
             Ok(result) => result,
             Err(error) => {
-                // The last report must not go on saying that all is well.
+                // Clear the last report, which would otherwise keep saying that all credentials are
+                // valid.
                 live.set_credentials(Arc::default());
                 return tracing::error!("Credentials are no longer reviewed: {error}");
             }
@@ -50,7 +52,7 @@ pub(super) async fn keep_reviewing(live: Weak<Live>, mut review: CredentialRevie
         live.set_credentials(Arc::new(report));
 
         drop(live);
-        sleep(PERIOD).await;
+        sleep(REVIEW_INTERVAL).await;
     }
 }
 

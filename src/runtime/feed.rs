@@ -18,7 +18,7 @@ use crate::inspection::source::live::Live;
 use crate::inspection::tree::Provenance;
 
 /// A change feed, and the reader of the log files that supply it.
-pub(super) struct Reader {
+pub(super) struct FeedReader {
     feed: Feed,
     /// Whether the first offset of the events is known. If not, they begin when the node has caught
     /// up.
@@ -31,7 +31,7 @@ pub(super) struct Reader {
     live: Arc<Live>,
 }
 
-impl Reader {
+impl FeedReader {
     /// Creates a reader whose events start at `begin`, or else when the node has caught up. Must be
     /// called before the node runs, which may replace its log.
     pub(super) fn new(live: &Arc<Live>, begin: Option<Offset>, show_secrets: bool) -> Self {

@@ -15,10 +15,11 @@ pub(crate) struct InheritedHugePages {
 pub(crate) fn disable() -> InheritedHugePages {
     #[cfg(target_os = "linux")]
     let were_enabled = {
-        // A setting of the parent stays untouched, because it has more states than on and off.
+        // If the parent process has already restricted huge pages, leave that as it is: it has more
+        // states than on and off, so it could not be restored.
         let were_enabled = rustix::thread::transparent_huge_pages_are_disabled() == Ok(false);
         if were_enabled {
-            // A failure only costs memory.
+            // An error is ignored, because huge pages only cost memory.
             let _ = rustix::thread::disable_transparent_huge_pages(true);
         }
         were_enabled

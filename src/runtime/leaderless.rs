@@ -8,11 +8,11 @@ use kraftd_diagnosis::health;
 use kraftd_network::client::PeerStatus;
 
 /// The time between two checks, in milliseconds.
-const CHECK_MS: u64 = 1_000;
+const CHECK_INTERVAL_MS: u64 = 1_000;
 /// The time without a leader before the first warning, in milliseconds.
-const FIRST_WARN_MS: u64 = 3_000;
+const FIRST_WARNING_DELAY_MS: u64 = 3_000;
 /// The time between two warnings, in milliseconds.
-const WARN_MS: u64 = 10_000;
+const WARN_INTERVAL_MS: u64 = 10_000;
 
 /// Checks regularly whether there is a leader.
 #[derive(Debug, Default)]
@@ -37,18 +37,18 @@ impl LeaderWatch {
         if now < self.next {
             return None;
         }
-        self.next = now.plus_ms(CHECK_MS);
+        self.next = now.plus_ms(CHECK_INTERVAL_MS);
 
         // Without its disk, a node cannot tell whether the others have a leader.
         if let Some(ms) = raft.disk_overdue_ms(now) {
-            let is_due = self.disk_warned.is_none_or(|at| now.since(at) >= WARN_MS);
+            let is_due = self.disk_warned.is_none_or(|at| now.since(at) >= WARN_INTERVAL_MS);
             if is_due {
                 self.disk_warned = Some(now);
             }
             return is_due.then(|| health::slow_disk_sentence("this node", ms));
         }
 
-        let old_warning = self.disk_warned.take_if(|at| now.since(*at) >= WARN_MS);
+        let old_warning = self.disk_warned.take_if(|at| now.since(*at) >= WARN_INTERVAL_MS);
         if old_warning.is_some() {
             tracing::info!("The disk of this node is completing writes again");
         }
@@ -58,25 +58,26 @@ impl LeaderWatch {
             return None;
         }
         let status = status();
-        if is_led(raft, &status) {
+        if has_responding_leader(raft, &status) {
             self.since = None;
             return None;
         }
 
         let since = *self.since.get_or_insert(now);
-        // A warning about an earlier time without a leader does not count.
+        // A warning from an earlier period without a leader does not delay the first warning of
+        // this one.
         let warned = self.warned.filter(|at| *at >= since);
-        let due = warned.map_or_else(|| since.plus_ms(FIRST_WARN_MS), |at| at.plus_ms(WARN_MS));
+        let due = warned.map_or_else(|| since.plus_ms(FIRST_WARNING_DELAY_MS), |at| at.plus_ms(WARN_INTERVAL_MS));
         if now < due {
             return None;
         }
         self.warned = Some(now);
-        Some(warning(raft.key().id, now.since(since), raft, &status))
+        Some(no_leader_warning(raft.key().id, now.since(since), raft, &status))
     }
 }
 
 /// Whether this node follows a leader that responds.
-fn is_led(raft: &Raft, status: &[PeerStatus]) -> bool {
+fn has_responding_leader(raft: &Raft, status: &[PeerStatus]) -> bool {
     let Some(leader) = raft.leader_peer() else {
         return false;
     };
@@ -85,7 +86,7 @@ fn is_led(raft: &Raft, status: &[PeerStatus]) -> bool {
     seen.is_some_and(|ago| ago.as_millis() < u128::from(LEADER_LOST_MS))
 }
 
-fn warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
+fn no_leader_warning(own: NodeId, ms: u64, raft: &Raft, status: &[PeerStatus]) -> String {
     let voters = raft.reported_voters();
     let is_voter = voters.iter().any(|voter| voter.key.id == own);
 
@@ -208,13 +209,13 @@ mod tests {
     #[test]
     fn warning_has_the_state_of_every_other_voter() {
         let status = [status(2, Some(700))];
-        let text = warning(NodeId(1), 12_300, &raft(None), &status);
+        let text = no_leader_warning(NodeId(1), 12_300, &raft(None), &status);
         assert_eq!(
             text,
             "No leader for 12 s; node 1 is unattached in epoch 5; node 2 at host2:9093 (10.0.0.2): \
              Connection refused, last response 700 ms ago; node 3: no request sent yet"
         );
-        let text = warning(NodeId(7), 12_300, &raft(None), &status);
+        let text = no_leader_warning(NodeId(7), 12_300, &raft(None), &status);
         assert!(
             text.contains("node 7 is unattached, not a voter, in epoch 5"),
             "{text}"

@@ -1,4 +1,4 @@
-//! Repeats the test of the addresses in the brokers' lists of controllers.
+//! Regularly tests the controller addresses that the brokers have in their configs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,13 @@ use tokio::time::{Instant, sleep};
 use crate::inspection::clients::quorum::listed_addresses::run;
 use crate::inspection::source::live::Live;
 
-/// How often a running node looks for changes of the lists and the voters.
-const TICK: Duration = Duration::from_secs(1);
-/// How often a running node repeats the same tests.
+/// How often a running node checks whether the brokers' controller addresses or the voters have
+/// changed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a running node repeats the address tests if nothing has changed.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Keeps the results of a running node current, until its task is dropped.
+/// Keeps the results of the address tests current, until the task is dropped.
 pub(super) async fn keep_testing(live: Arc<Live>) {
     let mut last_plan = AddressTestPlan::default();
     let mut tested_at = Instant::now();
@@ -26,6 +27,6 @@ pub(super) async fn keep_testing(live: Arc<Live>) {
             last_plan = plan;
             tested_at = Instant::now();
         }
-        sleep(TICK).await;
+        sleep(CHECK_INTERVAL).await;
     }
 }

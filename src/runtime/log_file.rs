@@ -19,7 +19,7 @@ const FILE_BYTES_MAX: u64 = 10 << 20;
 const ROLLED_FILES_MAX: u32 = 9;
 /// How long the file counts as shared after the last sign of another writer. A broker at the level
 /// INFO logs at least its hourly snapshot.
-const SHARED_TIME: Duration = Duration::from_secs(2 * 3_600);
+const OTHER_WRITER_EXPIRY: Duration = Duration::from_secs(2 * 3_600);
 
 /// Appends whole lines to the file. Each write opens it anew, so that it may be moved or deleted.
 #[derive(Default)]
@@ -86,7 +86,7 @@ impl LogFile {
 
     fn is_shared(&self) -> bool {
         self.other_writer_seen_at
-            .is_some_and(|at| at.elapsed() < SHARED_TIME)
+            .is_some_and(|at| at.elapsed() < OTHER_WRITER_EXPIRY)
     }
 
     fn report_sharing(&mut self) {
@@ -99,7 +99,8 @@ impl LogFile {
         }
     }
 
-    /// Gives each file the next number, which replaces the oldest one.
+    /// Renames the log file to `.1`, and each older file to the next number. The oldest file is
+    /// overwritten.
     fn roll(&self) -> io::Result<()> {
         let rolled = |number: u32| self.path.with_added_extension(number.to_string());
         for number in (1..ROLLED_FILES_MAX).rev() {
@@ -206,7 +207,7 @@ mod tests {
         log.write_all(b"first\n").unwrap();
         assert!(!rolled.exists());
 
-        log.other_writer_seen_at = Instant::now().checked_sub(SHARED_TIME);
+        log.other_writer_seen_at = Instant::now().checked_sub(OTHER_WRITER_EXPIRY);
         log.write_all(b"second\n").unwrap();
         assert!(rolled.exists());
     }

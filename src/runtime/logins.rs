@@ -9,12 +9,12 @@ use kraftd_config::{Config, Finding, FindingKind, InvalidConfig, Severity};
 use kraftd_network::client::brokers::BROKER_TIMEOUT;
 
 use super::client::{Client, ClientWarning};
-use super::security::{self, Secured};
+use super::security::{self, SecurityContext};
 
 /// The certificates and credentials in the files that a controller's config names.
 #[derive(Debug)]
 pub struct Logins {
-    pub(super) own: Secured,
+    pub(super) own: SecurityContext,
     pub(super) brokers: Option<Client>,
 }
 
@@ -61,7 +61,8 @@ pub(super) fn broker_client(file: &str) -> (Option<Client>, Vec<Finding>) {
         fix: "correct that file".to_owned(),
     };
     let nested = |severity, inner: &Finding| {
-        // The value of the property is the path, so the rule need not repeat it.
+        // The finding already shows the path as the property's value, so its message need not
+        // repeat it.
         let mut finding = if inner.kind == FindingKind::File {
             about_file(severity, inner.rule.clone())
         } else {

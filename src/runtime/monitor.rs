@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::core::Core;
 use super::prober::Prober;
-use super::security::Secured;
+use super::security::SecurityContext;
 use super::{listed_addresses, progress, stderr, systemd, voters};
 use crate::inspection::http::{self, TOKEN_FILE, Token};
 use crate::inspection::source::live::Live;
@@ -21,10 +21,10 @@ use crate::inspection::source::live::Live;
 /// The HTTP server, if it is configured. Dropping it stops the server.
 pub(super) struct Monitor {
     server: Option<http::Server>,
-    token: Option<OwnToken>,
+    token: Option<HttpToken>,
 }
 
-struct OwnToken {
+struct HttpToken {
     token: Token,
     dir: PathBuf,
     is_handed_over: AtomicBool,
@@ -35,11 +35,11 @@ impl Monitor {
     ///
     /// With a `token_dir`, HTTP on loopback requires a token. Callers pass none if every client
     /// that can connect may read the metadata anyway.
-    pub(super) fn start(secured: &Secured, token_dir: Option<&Path>) -> anyhow::Result<Self> {
+    pub(super) fn start(secured: &SecurityContext, token_dir: Option<&Path>) -> anyhow::Result<Self> {
         let settings = secured.http.clone();
         let allows_token = settings.as_ref().is_some_and(http::Settings::allows_token);
         let token = match token_dir {
-            Some(dir) if allows_token => Some(OwnToken {
+            Some(dir) if allows_token => Some(HttpToken {
                 token: Token::stored_or_new(dir)?,
                 dir: dir.to_path_buf(),
                 is_handed_over: AtomicBool::new(false),
@@ -55,8 +55,8 @@ impl Monitor {
         })
     }
 
-    /// Gives the token to the user who has started this process, unless that user has it. It never
-    /// goes into a log, which other people and systems read.
+    /// Gives the HTTP token to the user who has started this process: as a link in a terminal, or
+    /// else in a file. It never goes into a log, which other people and systems read.
     ///
     /// This may write to the token's directory, so that directory must have passed its checks.
     pub(super) fn hand_over_token(&self) {
@@ -103,7 +103,8 @@ impl Monitor {
         self.server.as_ref()?.substitute()
     }
 
-    /// Serves a node that is about to run. Its tasks end when the result is dropped.
+    /// Starts the monitoring of a node that is about to run, including its queries to the other
+    /// voters. The tasks end when the returned sender is dropped.
     pub(super) fn attach(
         &self,
         config: &Config,
@@ -121,7 +122,7 @@ impl Monitor {
 
         let mut stop = running.subscribe();
         let voter_queries =
-            voters::keep_asking(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
+            voters::keep_querying(Arc::clone(&live), peers.clone(), Arc::clone(&probed));
         let address_tests = listed_addresses::keep_testing(Arc::clone(&live));
         let prober = Prober::new(config, live, peers, probed);
         tokio::spawn(async move {

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::inspection::source::live::Live;
 
-const PERIOD: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the free space and the topics in the node's report current, until the node ends.
 pub(super) async fn keep_current(live: Weak<Live>) {
@@ -25,7 +25,7 @@ pub(super) async fn keep_current(live: Weak<Live>) {
         live.update_report(|report| (report.volume, report.topics) = (volume, topics));
 
         drop(live);
-        sleep(PERIOD).await;
+        sleep(REFRESH_INTERVAL).await;
     }
 }
 

@@ -83,7 +83,7 @@ pub(super) fn build(
     })
 }
 
-fn own_key(config: &Config, opened: &OpenedDirectories) -> ReplicaKey {
+fn local_replica_key(config: &Config, opened: &OpenedDirectories) -> ReplicaKey {
     ReplicaKey {
         id: config.node_id,
         directory: opened.directory_id,
@@ -97,7 +97,7 @@ fn check_voters(
     voters: &[VoterNode],
 ) -> anyhow::Result<()> {
     let id = config.node_id;
-    let own = own_key(config, opened);
+    let own = local_replica_key(config, opened);
     let dir = config.metadata_log_dir.display();
 
     match voters {
@@ -175,7 +175,7 @@ fn keep_recorded_hosts(
         _ => None,
     });
     let mut voters = voters.into_iter().flatten();
-    let Some(own) = voters.find(|voter| voter.key.names(own_key(config, opened))) else {
+    let Some(own) = voters.find(|voter| voter.key.names(local_replica_key(config, opened))) else {
         return;
     };
 
@@ -217,7 +217,7 @@ fn raft_config(
     let servers = quorum.bootstrap_servers.iter().cloned();
 
     RaftConfig {
-        node: own_key(config, opened),
+        node: local_replica_key(config, opened),
         cluster_id: opened.cluster_id.clone(),
         static_voters: quorum.voters.iter().map(voter).collect(),
         endpoints: endpoints.collect(),
@@ -243,10 +243,11 @@ pub(super) fn retention(config: &Config) -> RetentionRules {
     }
 }
 
-/// The settings in a controller's `server.properties`, or the defaults. If kraftd cannot start with
-/// that file, as with that of a combined node, its valid properties count.
+/// The controller configs in this `server.properties`, or the defaults without a file. If kraftd
+/// cannot start with that file, as with that of a combined node, its valid properties count.
 ///
 /// # Errors
+///
 /// The file cannot be read.
 pub fn settings_in(file: Option<&Path>) -> anyhow::Result<Settings> {
     if let Some(Ok(loaded)) = file.map(|file| kraftd_config::load(file, &[])) {
@@ -320,7 +321,7 @@ pub(super) fn log_start(config: &Config, opened: &OpenedDirectories, parts: &Nod
     let recovered = &opened.recovered;
     let voters: Vec<i32> = raft.voters().iter().map(|voter| voter.key.id.0).collect();
 
-    // Without a snapshot the level is known only after the log was replayed.
+    // Without a snapshot, the `metadata.version` is known only after the log was replayed.
     let snapshot = match recovered.snapshots.last() {
         Some(id) => format!(
             "latest snapshot {id} with {METADATA_VERSION}={}",
@@ -352,7 +353,7 @@ pub(super) fn log_start(config: &Config, opened: &OpenedDirectories, parts: &Nod
         );
     }
 
-    let own = own_key(config, opened);
+    let own = local_replica_key(config, opened);
     if lacks_static_voters(config, opened, raft) {
         tracing::warn!(
             "Node {} cannot vote or lead: {} belongs to a static quorum ({KRAFT_VERSION}=0), but \

@@ -17,31 +17,31 @@ use kraftd_network::client::PeerSettings;
 use kraftd_network::client::peer::Connection;
 use tokio::time::{Instant, sleep};
 
-use super::status::Probed;
+use super::status::ProbeResults;
 use crate::inspection::source::live::Live;
 
-/// The time between two checks for work.
-const PERIOD: Duration = Duration::from_millis(100);
+/// How often the prober checks whether a request is due.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between two DescribeQuorum requests, and the first backoff after a failure.
-const INTERVAL: Duration = Duration::from_secs(1);
+const DESCRIBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between two DescribeQuorum requests while readiness waits for the response.
-const SHORT_INTERVAL: Duration = Duration::from_millis(200);
+const FAST_DESCRIBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest backoff after failures, because the other side may log each one.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// The backoff after DescribeQuorum was denied for lack of permission.
 const DENIED_BACKOFF: Duration = Duration::from_secs(300);
 
 /// When to send the next request.
-struct Schedule {
+struct RequestSchedule {
     next: Instant,
     backoff: Duration,
 }
 
-impl Schedule {
+impl RequestSchedule {
     fn after(pause: Duration) -> Self {
         Self {
             next: Instant::now() + pause,
-            backoff: INTERVAL,
+            backoff: DESCRIBE_INTERVAL,
         }
     }
 
@@ -58,7 +58,7 @@ impl Schedule {
 pub(super) struct Prober {
     live: Arc<Live>,
     peers: PeerSettings,
-    probed: Arc<Probed>,
+    probed: Arc<ProbeResults>,
     /// This node's entry of `controller.quorum.voters`.
     static_address: Option<HostPort>,
     /// The leader of the last DescribeQuorum, and the open connection to it.
@@ -66,8 +66,8 @@ pub(super) struct Prober {
     connection: Option<Connection>,
     /// Whether the leader's last response had the state of its connections.
     is_reported: bool,
-    describe: Schedule,
-    self_test: Schedule,
+    describe: RequestSchedule,
+    self_test: RequestSchedule,
 }
 
 impl Prober {
@@ -75,7 +75,7 @@ impl Prober {
         config: &Config,
         live: Arc<Live>,
         peers: PeerSettings,
-        probed: Arc<Probed>,
+        probed: Arc<ProbeResults>,
     ) -> Self {
         Self {
             live,
@@ -85,8 +85,8 @@ impl Prober {
             leader: None,
             connection: None,
             is_reported: false,
-            describe: Schedule::after(Duration::ZERO),
-            self_test: Schedule::after(Duration::ZERO),
+            describe: RequestSchedule::after(Duration::ZERO),
+            self_test: RequestSchedule::after(Duration::ZERO),
         }
     }
 
@@ -99,22 +99,22 @@ impl Prober {
             if let (Some(id), Some((host, port))) = (status.leader, endpoint) {
                 self.describe_if_due(id, HostPort { host, port }, &status)
                     .await;
-                if !self.is_reported && self.awaits_evidence(&status) {
+                if !self.is_reported && self.needs_reachability_test(&status) {
                     self.test_own_listener(&status).await;
                 }
             }
-            sleep(PERIOD).await;
+            sleep(CHECK_INTERVAL).await;
         }
     }
 
-    fn awaits_evidence(&self, status: &Status) -> bool {
+    fn needs_reachability_test(&self, status: &Status) -> bool {
         status.is_voter() && **self.probed.reachability.load() != Reachability::Confirmed
     }
 
     async fn describe_if_due(&mut self, id: NodeId, leader: HostPort, status: &Status) {
         if self.leader.as_ref() != Some(&leader) {
             (self.leader, self.connection) = (Some(leader.clone()), None);
-            (self.describe, self.is_reported) = (Schedule::after(Duration::ZERO), false);
+            (self.describe, self.is_reported) = (RequestSchedule::after(Duration::ZERO), false);
         }
         if !self.describe.is_due() {
             return;
@@ -126,15 +126,15 @@ impl Prober {
             Some(response) if response.error == RaftError::None => {
                 self.is_reported = response.local_status.is_some();
                 let view = response.local_status.as_deref();
-                if let Some(found) = view.and_then(|view| reported(view, status)) {
-                    self.set(found);
+                if let Some(found) = view.and_then(|view| reported_reachability(view, status)) {
+                    self.set_reachability(found);
                 }
                 self.probed.described.store(Some(Arc::new((at, response))));
 
-                self.describe = if self.is_reported && self.awaits_evidence(status) {
-                    Schedule::after(SHORT_INTERVAL)
+                self.describe = if self.is_reported && self.needs_reachability_test(status) {
+                    RequestSchedule::after(FAST_DESCRIBE_INTERVAL)
                 } else {
-                    Schedule::after(INTERVAL)
+                    RequestSchedule::after(DESCRIBE_INTERVAL)
                 };
             }
             Some(response) if response.error.code() == ErrorCode::ClusterAuthorizationFailed => {
@@ -142,7 +142,7 @@ impl Prober {
                     "The lag of other replicas is unknown without the DESCRIBE permission on the \
                      cluster"
                 );
-                (self.describe, self.is_reported) = (Schedule::after(DENIED_BACKOFF), false);
+                (self.describe, self.is_reported) = (RequestSchedule::after(DENIED_BACKOFF), false);
             }
             _ => self.describe.back_off(),
         }
@@ -171,7 +171,7 @@ impl Prober {
     /// this one.
     async fn test_own_listener(&mut self, status: &Status) {
         if status.has_election_request {
-            return self.set(Reachability::Confirmed);
+            return self.set_reachability(Reachability::Confirmed);
         }
         let Some(address) = self.own_address(status) else {
             return;
@@ -181,12 +181,12 @@ impl Prober {
         }
 
         match Connection::open(&self.peers, &address).await {
-            Ok(_) => self.set(Reachability::Confirmed),
+            Ok(_) => self.set_reachability(Reachability::Confirmed),
             Err(error) => {
                 self.self_test.back_off();
                 let reason =
                     format!("its connection test to its own address {address} failed: {error}");
-                self.set(Reachability::Failed(reason));
+                self.set_reachability(Reachability::Failed(reason));
             }
         }
     }
@@ -201,13 +201,13 @@ impl Prober {
         Some(HostPort { host, port })
     }
 
-    fn set(&self, reachability: Reachability) {
+    fn set_reachability(&self, reachability: Reachability) {
         self.probed.reachability.store(Arc::new(reachability));
     }
 }
 
 /// What the leader reports about its connection to this node; `None` if nothing yet.
-fn reported(view: &LocalStatus, own: &Status) -> Option<Reachability> {
+fn reported_reachability(view: &LocalStatus, own: &Status) -> Option<Reachability> {
     let mut voters = view.voters.iter();
     let voter = voters.find(|voter| voter.key.id == own.node_id)?;
     let Some(silent_ms) = voter.silent_ms else {

@@ -13,16 +13,16 @@ use super::clock::Clock;
 use crate::inspection::source::live::Live;
 
 /// The time between two lines about long work.
-const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
+const LOG_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The progress of loading a snapshot.
-pub(super) struct Loading {
+pub(super) struct SnapshotLoadProgress {
     /// Measures the time since the last log line.
     clock: Clock,
     bytes: u64,
 }
 
-impl Loading {
+impl SnapshotLoadProgress {
     pub(super) fn start(bytes: u64) -> Self {
         Self {
             clock: Clock::start(),
@@ -32,7 +32,7 @@ impl Loading {
 
     /// Logs the position in the file if a line is due.
     pub(super) fn at(&mut self, position: u64, partitions: usize) {
-        if Duration::from_micros(self.clock.microseconds()) >= PROGRESS_PERIOD {
+        if Duration::from_micros(self.clock.microseconds()) >= LOG_INTERVAL {
             self.clock = Clock::start();
             let percent = position * 100 / self.bytes.max(1);
             let megabytes = self.bytes >> 20;
@@ -48,14 +48,15 @@ pub(super) fn log(line: &str) {
     tracing::info!("{line}");
 }
 
-/// Until `stop` closes, reports while the node lacks records that were committed a period ago.
+/// Regularly reports the progress of catching up, as long as the node lacks records that were
+/// committed one interval ago. Ends when `stop` closes.
 pub(super) async fn report_catch_up(
     live: Arc<Live>,
     mut stop: watch::Receiver<()>,
     report: fn(&str),
 ) {
     let mut due = Offset::ZERO;
-    while timeout(PROGRESS_PERIOD, stop.changed()).await.is_err() {
+    while timeout(LOG_INTERVAL, stop.changed()).await.is_err() {
         let status = live.status();
         if let Some(line) = catch_up_line(&status, live.published().end, due) {
             report(&line);
@@ -67,7 +68,8 @@ pub(super) async fn report_catch_up(
 fn catch_up_line(status: &Status, applied: Offset, due: Offset) -> Option<String> {
     status.leader?;
     match status.download {
-        // A full disk has a warning of its own, and may last for days.
+        // Report no progress while the disk is full: that has a warning of its own, and may last
+        // for days.
         Some(DownloadProgress::DiskFull) => None,
         Some(download) => Some(format!("Catching up: {download}")),
         None => {

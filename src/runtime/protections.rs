@@ -29,19 +29,19 @@ use super::logins::Logins;
 use super::parts;
 use crate::inspection::source::live::Live;
 
-/// The interval between two rounds, each of which publishes the protections.
+/// How often the controller starts the access tests that are due, and publishes its protections.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of trials that run at the same time.
 const PARALLEL_TRIALS_MAX: usize = 16;
 /// The backoff after a failed trial. After this time, the metadata shows a broker that had crashed.
-const RETRY: Duration = Duration::from_secs(15);
+const RETRY_BACKOFF: Duration = Duration::from_secs(15);
 /// The usual interval between two full trials of a broker. It is long because a broker logs each
 /// refusal. A change of the ACLs or of the users ends it early.
-const REPEAT: Duration = Duration::from_secs(300);
+const FULL_TRIAL_INTERVAL: Duration = Duration::from_secs(300);
 /// The time that a broker gets to apply a change of the metadata, such as a new ACL.
-const APPLY_DELAY: Duration = Duration::from_secs(3);
+const METADATA_APPLY_DELAY: Duration = Duration::from_secs(3);
 
-fn tester(policy: ProtectionPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> AccessTester {
+fn access_tester(policy: ProtectionPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> AccessTester {
     AccessTester {
         client: BrokerClient {
             settings: login.clone(),
@@ -54,14 +54,14 @@ fn tester(policy: ProtectionPolicy<'_>, login: &PeerSettings, cluster_id: &str) 
     }
 }
 
-fn user(login: &PeerSettings) -> Option<String> {
+fn sasl_user(login: &PeerSettings) -> Option<String> {
     let outgoing = login.outgoing.current();
     outgoing.login.as_ref()?.user().map(str::to_owned)
 }
 
-/// Returns the future that tries the access to one broker. It keeps no image, because it can take
-/// long.
-fn trial(
+/// Returns the future that tests this controller's access to one broker. It holds no image, because
+/// the test can take long.
+fn test_broker_access(
     tester: &AccessTester,
     broker: &Arc<Broker>,
     sample: Sample,
@@ -91,7 +91,7 @@ fn full_sample(
 ) -> Sample {
     let none = BTreeSet::new();
     let passed = earlier.map_or(&none, |last| &last.passed);
-    let user = user(&tester.client.settings);
+    let user = sasl_user(&tester.client.settings);
     full_trial_sample(image, offset, broker, user.as_deref(), passed)
 }
 
@@ -127,10 +127,10 @@ pub async fn try_file(
     let policy = ProtectionPolicy::resolve(image, &settings);
     let mut trials = BTreeMap::new();
     let active = Vec::from_iter(image.brokers().values().filter(|broker| broker.is_active()));
-    let user = user(&login);
+    let user = sasl_user(&login);
     let doubts = &AccessDoubts::of(image, user.as_deref());
     let mut left_before = usize::MAX;
-    let tester = tester(policy, &login, cluster_id);
+    let tester = access_tester(policy, &login, cluster_id);
 
     // One trial reads a limited number of topics, so the trials repeat as long as they reduce the
     // number of untested permissions.
@@ -143,7 +143,7 @@ pub async fn try_file(
             let running = JoinSet::from_iter(group.iter().map(|broker| {
                 let earlier = trials.get(&broker.id);
                 let sample = full_sample(&tester, image, offset, broker, earlier);
-                trial(&tester, broker, sample, earlier)
+                test_broker_access(&tester, broker, sample, earlier)
             }));
             for (broker, trial) in running.join_all().await {
                 store_result(&mut trials, &broker, trial);
@@ -172,7 +172,7 @@ pub(super) fn rights_of(image: &Image) -> impl Fn(&Image) -> bool + use<> {
 }
 
 /// When we last checked all of our permissions on a broker, and when to check again.
-struct Attempt {
+struct BrokerTestSchedule {
     epoch: BrokerEpoch,
     at: Instant,
     pause: Duration,
@@ -190,17 +190,17 @@ struct Attempt {
 }
 
 #[derive(Default)]
-struct Trials {
-    attempts: BTreeMap<NodeId, Attempt>,
+struct BrokerAccessTests {
+    attempts: BTreeMap<NodeId, BrokerTestSchedule>,
     results: BTreeMap<NodeId, Trial>,
     doubts: AccessDoubts,
     running: JoinSet<(Arc<Broker>, Trial)>,
-    /// The last trials had no room for all permissions that need a test.
+    /// More permissions need a test than the last trials could cover.
     has_backlog: bool,
 }
 
-impl Trials {
-    fn forget_stopped(&mut self, image: &Image) {
+impl BrokerAccessTests {
+    fn forget_stopped_brokers(&mut self, image: &Image) {
         self.attempts.retain(|id, attempt| {
             let broker = image.broker(*id);
             broker.is_some_and(|broker| broker.is_active() && broker.epoch == attempt.epoch)
@@ -237,13 +237,13 @@ impl Trials {
                     image,
                     offset,
                     broker,
-                    user(&tester.client.settings).as_deref(),
+                    sasl_user(&tester.client.settings).as_deref(),
                     &mut taken,
                 )
             } else {
                 continue;
             };
-            self.running.spawn(trial(tester, broker, sample, earlier));
+            self.running.spawn(test_broker_access(tester, broker, sample, earlier));
         }
 
         self.has_backlog = taken.len() >= PATTERNS_PER_TRIAL_MAX;
@@ -275,7 +275,7 @@ impl Trials {
                 let age = last.at.elapsed();
                 let led = || image.partitions_with_leader_from(broker.id, ScanPosition::default());
                 age >= last.pause
-                    || last.lacks_topic && age >= APPLY_DELAY && led().next().is_some()
+                    || last.lacks_topic && age >= METADATA_APPLY_DELAY && led().next().is_some()
             })
     }
 
@@ -288,13 +288,13 @@ impl Trials {
         let before = last.map_or(0, |last| last.refusals);
         let is_refused = trial.obstacle.is_some() || trial.denies_cluster();
 
-        let mut attempt = Attempt {
+        let mut attempt = BrokerTestSchedule {
             short_trial_at: None,
             is_short: false,
             refusals: if is_refused { before + 1 } else { 0 },
             epoch: broker.epoch,
             at: Instant::now(),
-            pause: if is_inconclusive { RETRY } else { REPEAT },
+            pause: if is_inconclusive { RETRY_BACKOFF } else { FULL_TRIAL_INTERVAL },
             has_failed: trial.may_be_passing(),
             is_inconclusive,
             lacks_topic: trial.lacks_topic,
@@ -337,7 +337,7 @@ impl Trials {
             {
                 // A broker applies the ACLs a moment after it reports their offset.
                 let wait = if !last.is_complete {
-                    APPLY_DELAY
+                    METADATA_APPLY_DELAY
                 } else if self.has_backlog {
                     Duration::ZERO
                 } else {
@@ -350,13 +350,14 @@ impl Trials {
         }
     }
 
-    /// Makes each trial repeat within a minute, and sooner if it was refused only a few times.
-    fn shorten_pauses(&mut self) {
+    /// Brings the next trial of each broker forward: to within a minute, or sooner if the broker
+    /// has refused only a few trials.
+    fn shorten_intervals(&mut self) {
         for attempt in self.attempts.values_mut() {
             let soon = match attempt.refusals {
                 // The broker needs a moment to apply the change.
-                count @ 1..=4 => attempt.at.elapsed() + count * APPLY_DELAY,
-                _ => 4 * RETRY,
+                count @ 1..=4 => attempt.at.elapsed() + count * METADATA_APPLY_DELAY,
+                _ => 4 * RETRY_BACKOFF,
             };
             attempt.pause = attempt.pause.min(soon);
         }
@@ -383,10 +384,10 @@ impl<T> CachedSearch<T> {
     }
 }
 
-/// Tries the access to the brokers and publishes the protections, until the node ends. A slow
-/// broker delays further trials, but not the verdicts.
+/// Tests the access to the brokers and publishes the protections, until the node ends. A slow
+/// broker delays further trials, but not the publishing.
 pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &PeerSettings) {
-    let mut trials = Trials::default();
+    let mut trials = BrokerAccessTests::default();
     let mut rights = None;
     let mut switches = None;
     let mut credentials = login.outgoing.watch();
@@ -401,28 +402,29 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             continue;
         }
 
-        // These searches come first, because the rest of the round keeps one image.
+        // Run the slow searches over all partitions first, because the rest of the round holds on
+        // to one image.
         let current_image = || live.published().image.clone();
         let find_without_ids = || brokers_without_directory_ids(current_image);
-        let without_ids = directories.renew(find_without_ids, |took| took + 4 * RETRY);
+        let without_ids = directories.renew(find_without_ids, |took| took + 4 * RETRY_BACKOFF);
         // The search for exempt brokers takes about a thousandth of a core.
         let find_exempt = || CrashDetectionExemption::find(current_image, settings);
-        let exemption = exempt.renew(find_exempt, |took| (1_000 * took).min(4 * RETRY));
+        let exemption = exempt.renew(find_exempt, |took| (1_000 * took).min(4 * RETRY_BACKOFF));
 
         let published = live.published();
         let image = &published.image;
         let policy = ProtectionPolicy::resolve(image, settings);
-        let tester = tester(policy, login, &settings.cluster_id);
+        let tester = access_tester(policy, login, &settings.cluster_id);
         let wanted = [
             tester.probes_ports,
             tester.sends_queries,
             tester.reads_disks,
         ];
-        let user = user(login);
+        let user = sasl_user(login);
         // Results that were found with other configs or credentials do not count.
         let is_reloaded = credentials.take_change();
         if switches.replace(wanted) != Some(wanted) || is_reloaded {
-            trials = Trials::default();
+            trials = BrokerAccessTests::default();
         }
 
         let before = rights.replace(rights_of(image));
@@ -432,12 +434,13 @@ pub(super) async fn keep_trying(live: Weak<Live>, settings: &Settings, login: &P
             .update(image, user.as_deref(), &mut trials.results);
         is_outdated |= has_other_doubts || has_other_rights;
         if is_outdated {
-            trials.shorten_pauses();
-            // The running trials began before the change.
+            trials.shorten_intervals();
+            // Trials that are still running began before the change, so the next round shortens the
+            // intervals again.
             is_outdated = !trials.running.is_empty();
         }
 
-        trials.forget_stopped(image);
+        trials.forget_stopped_brokers(image);
         trials.schedule_short_trials(image);
         let evidence = ProtectionEvidence {
             policy,
@@ -464,7 +467,7 @@ mod tests {
 
     const ID: i32 = 11;
 
-    fn record_result(trials: &mut Trials, is_short: bool, trial: Trial) {
+    fn record_result(trials: &mut BrokerAccessTests, is_short: bool, trial: Trial) {
         let broker = Broker {
             id: NodeId(ID),
             epoch: BrokerEpoch(5),
@@ -497,10 +500,10 @@ mod tests {
             shows_disks: Some(false),
             ..Trial::default()
         };
-        let mut trials = Trials::default();
+        let mut trials = BrokerAccessTests::default();
         record_result(&mut trials, false, denied());
-        trials.shorten_pauses();
-        let schedule = |trials: &Trials| {
+        trials.shorten_intervals();
+        let schedule = |trials: &BrokerAccessTests| {
             (
                 trials.attempts[&NodeId(ID)].at,
                 trials.attempts[&NodeId(ID)].pause,
@@ -513,7 +516,7 @@ mod tests {
 
     #[test]
     fn closed_port_after_a_short_success_counts_only_when_it_repeats() {
-        let mut trials = Trials::default();
+        let mut trials = BrokerAccessTests::default();
         record_result(&mut trials, false, with_port(false));
         record_result(&mut trials, true, with_port(true));
         record_result(&mut trials, false, with_port(false));

@@ -16,10 +16,10 @@ use super::message::Message;
 
 /// How long a former leader redirects brokers. It is longer than the default
 /// `broker.heartbeat.interval.ms`, so each broker sends a heartbeat in that time.
-const REDIRECT_MS: u64 = 3_000;
+const REDIRECT_DURATION_MS: u64 = 3_000;
 
-/// Responds until [`REDIRECT_MS`] after `led_until`, but not beyond `deadline`. The disk is
-/// closed, so the node neither votes nor changes.
+/// Answers requests with the new leader until [`REDIRECT_DURATION_MS`] after `led_until`, but not
+/// beyond `deadline`. The node's storage is closed, so it neither votes nor changes its state.
 pub(super) fn run(
     raft: &Raft,
     cluster_id: &str,
@@ -28,7 +28,7 @@ pub(super) fn run(
     led_until: Instant,
     deadline: Instant,
 ) {
-    let end = led_until.plus_ms(REDIRECT_MS).min(deadline);
+    let end = led_until.plus_ms(REDIRECT_DURATION_MS).min(deadline);
     let left_ms = || Some(end.since(clock.now().instant)).filter(|ms| *ms > 0);
     let successor = raft.leader().filter(|id| *id != raft.key().id);
     let Some((successor, ms)) = successor.zip(left_ms()) else {

@@ -19,14 +19,15 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::credentials;
 use crate::inspection::http;
 
-/// How often files and dynamic configurations are compared with what is in use.
-pub(super) const PERIOD: Duration = Duration::from_secs(5);
-/// Config providers that query the Kubernetes API server are read only once in this many periods.
-pub(super) const REMOTE_PERIODS: u32 = 6;
+/// How often the keystores, truststores and dynamic configs are checked for changes.
+pub(super) const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
+/// Config providers that query the Kubernetes API server are read only once in this many reload
+/// intervals.
+pub(super) const INTERVALS_PER_REMOTE_READ: u32 = 6;
 
-/// The security settings of a config, and the metadata that authentication uses.
+/// The loaded TLS and SASL state of a process, and the metadata that authentication uses.
 #[derive(Debug)]
-pub(super) struct Secured {
+pub(super) struct SecurityContext {
     pub(super) published: Arc<ArcSwap<PublishedState>>,
     pub(super) security: Security,
     pub(super) http: Option<http::Settings>,
@@ -36,7 +37,7 @@ pub(super) struct Secured {
 ///
 /// # Errors
 /// All findings, if at least one prevents the start.
-pub(super) fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Finding>> {
+pub(super) fn secure(config: &Config) -> Result<(SecurityContext, Vec<Finding>), Vec<Finding>> {
     let published = Arc::new(ArcSwap::from_pointee(PublishedState::empty()));
     let secret = config.token_secret.as_ref();
     let secret = secret.and_then(|secret| TokenSecret::new(&secret.0));
@@ -55,7 +56,7 @@ pub(super) fn secure(config: &Config) -> Result<(Secured, Vec<Finding>), Vec<Fin
     };
 
     config.provided.hide(&mut warnings);
-    let secured = Secured {
+    let secured = SecurityContext {
         published,
         security,
         http,
@@ -77,7 +78,7 @@ pub(super) fn client_login(scope: &Scope) -> Result<Arc<ClientLogin>, Vec<Findin
     Ok(Arc::new(login))
 }
 
-impl Secured {
+impl SecurityContext {
     /// The listeners with TLS, also that of HTTP.
     pub(super) fn tls(&self) -> Vec<(String, Tls)> {
         let https = self.http.as_ref().and_then(http::Settings::tls);
@@ -104,18 +105,19 @@ impl Secured {
         let https = self.http.as_ref().and_then(http::Settings::tls);
         let all = all.chain(https.map(|tls| (http::LISTENER, tls)));
 
-        let listeners = all.map(|(name, tls)| Watched {
+        let listeners = all.map(|(name, tls)| ListenerCertificate {
             scope: config.scope(name),
             listener: name.to_owned(),
-            // The checks at the start warn only for listeners.
-            warned: outgoing.map_or_else(|| urgency(tls, now), |_| Urgency::None),
+            // The startup checks have already warned about the certificates of listeners, but not
+            // about that of outgoing connections.
+            warned: outgoing.map_or_else(|| expiry_urgency(tls, now), |_| Urgency::None),
             tls: tls.clone(),
         });
         let listeners: Vec<_> = listeners.collect();
         if !listeners.is_empty() {
             let published = Arc::clone(&self.published);
             let provided = config.provided.clone();
-            tasks.spawn(watch(listeners, provided, published, config.node_id));
+            tasks.spawn(watch_certificates(listeners, provided, published, config.node_id));
         }
 
         for validator in self.security.validators() {
@@ -129,7 +131,7 @@ impl Secured {
 }
 
 /// The certificate of one listener.
-struct Watched {
+struct ListenerCertificate {
     listener: String,
     scope: Scope,
     tls: Tls,
@@ -138,16 +140,16 @@ struct Watched {
 }
 
 /// The config values that come from config providers, and the state of their reload.
-struct Values {
+struct ConfigProviderValues {
     provided: Provided,
     /// Whether the last reload has failed. Consecutive failures are logged only once.
     is_failing: bool,
     periods: u32,
 }
 
-impl Values {
+impl ConfigProviderValues {
     fn refresh(&mut self) {
-        self.periods = (self.periods + 1) % REMOTE_PERIODS;
+        self.periods = (self.periods + 1) % INTERVALS_PER_REMOTE_READ;
         if self.provided.is_remote() && self.periods != 0 {
             return;
         }
@@ -169,15 +171,15 @@ impl Values {
 }
 
 /// Reloads changed certificates and warns of their expiry, until the process ends.
-async fn watch(
-    mut all: Vec<Watched>,
+async fn watch_certificates(
+    mut all: Vec<ListenerCertificate>,
     provided: Provided,
     published: Arc<ArcSwap<PublishedState>>,
     node: NodeId,
 ) {
-    let mut period = interval(PERIOD);
+    let mut period = interval(RELOAD_INTERVAL);
     period.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut values = Values {
+    let mut values = ConfigProviderValues {
         provided,
         is_failing: false,
         periods: 0,
@@ -189,7 +191,7 @@ async fn watch(
         // Files may be on a slow disk, and opening a keystore takes some milliseconds.
         let checked = tokio::task::spawn_blocking(move || {
             values.refresh();
-            let dynamic = listener_configs(published.load().quorum_auth_image(), node);
+            let dynamic = dynamic_listener_configs(published.load().quorum_auth_image(), node);
             for watched in &mut all {
                 watched.reload(&values.provided, &dynamic);
                 watched.warn_of_expiry(transport::wall_clock());
@@ -206,7 +208,7 @@ async fn watch(
     }
 }
 
-impl Watched {
+impl ListenerCertificate {
     fn reload(&mut self, provided: &Provided, dynamic: &[(String, String)]) {
         let changes = provided.texts().chain(dynamic.iter().cloned());
         let listener = &self.listener;
@@ -227,7 +229,7 @@ impl Watched {
     }
 
     fn warn_of_expiry(&mut self, now: Timestamp) {
-        let urgency = urgency(&self.tls, now);
+        let urgency = expiry_urgency(&self.tls, now);
         if urgency > self.warned
             && let Some(expiry) = self.tls.expiry()
         {
@@ -254,14 +256,14 @@ impl Watched {
     }
 }
 
-fn urgency(tls: &Tls, now: Timestamp) -> Urgency {
+fn expiry_urgency(tls: &Tls, now: Timestamp) -> Urgency {
     let expiry = tls.expiry();
     expiry.map_or(Urgency::None, |expiry| expiry.urgency(now))
 }
 
 /// The dynamic listener configs of this node. As in the Java controller, those for all nodes have
 /// no effect.
-fn listener_configs(image: &Image, node: NodeId) -> Vec<(String, String)> {
+fn dynamic_listener_configs(image: &Image, node: NodeId) -> Vec<(String, String)> {
     let config = image.config(&ConfigResource::broker(node));
     let pairs = config.into_iter().flat_map(|config| config.iter());
     pairs

@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-const NO_SIGNALS: &str = "Cannot receive signals";
+const SIGNAL_SETUP_ERROR: &str = "Cannot receive signals";
 
 /// The signals that the process handles. It listens for them before the node starts.
 pub(super) struct Signals {
@@ -23,7 +23,7 @@ pub(super) struct StopSignals {
 impl Signals {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub(super) fn listen() -> anyhow::Result<Self> {
-        let listen = |kind| signal(kind).context(NO_SIGNALS);
+        let listen = |kind| signal(kind).context(SIGNAL_SETUP_ERROR);
         let hangup = SignalKind::hangup();
         // As with the Java controller, `nohup` keeps its effect.
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -33,8 +33,8 @@ impl Signals {
             Some(listen(hangup)?)
         };
 
-        // A JVM survives this request for a thread dump, which `jstack` and `jcmd` send too. The
-        // handler stays after the drop.
+        // Ignore SIGQUIT under the name `java`: a JVM takes it as a request for a thread dump,
+        // which `jstack` and `jcmd` send too. tokio keeps the handler after the drop.
         if kraftd_config::jvm::command_line().is_some() {
             drop(listen(SignalKind::quit())?);
         }
@@ -84,7 +84,7 @@ impl StopSignals {
 /// Lets a signal to stop end the process with exit code 1, after `clean_up`. Once a node has run,
 /// these signals no longer have their default effect.
 pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> anyhow::Result<()> {
-    let runtime = super::thread::new_runtime().context(NO_SIGNALS)?;
+    let runtime = super::thread::new_runtime().context(SIGNAL_SETUP_ERROR)?;
     let mut signals = runtime.block_on(async { Signals::listen() })?;
 
     let wait = move || {
@@ -93,7 +93,7 @@ pub fn exit_on_stop(clean_up: impl FnOnce() + Send + 'static) -> anyhow::Result<
         super::stderr::exit(1);
     };
     let spawned = std::thread::Builder::new().spawn(wait);
-    spawned.map(drop).context(NO_SIGNALS)
+    spawned.map(drop).context(SIGNAL_SETUP_ERROR)
 }
 
 /// Whether the process was started with a signal ignored. In `status`, see proc(5), `SigIgn` is a

@@ -14,7 +14,7 @@ use kraftd_storage::named::NamedPath;
 use kraftd_storage::reader::read_ahead;
 use kraftd_storage::snapshot::{self, SnapshotFile};
 
-use super::progress::Loading;
+use super::progress::SnapshotLoadProgress;
 use super::thread;
 
 pub(super) const PANIC: &str = "Loading a snapshot panicked, which is a bug";
@@ -75,7 +75,7 @@ pub fn load_whole<'a>(
 
 /// The records of one batch, or why they cannot be used.
 #[derive(Default)]
-struct Decoded {
+struct DecodedBatch {
     /// The position of the batch in the file.
     position: u64,
     /// The number of the first record in the snapshot.
@@ -101,12 +101,13 @@ pub(super) fn load<'a>(
 
     let mut batches = file.batches();
     let mut end = 0;
-    let mut loading = Loading::start(file.bytes());
+    let mut loading = SnapshotLoadProgress::start(file.bytes());
     let mut replayer = Replayer::empty(if skips { OnFault::Skip } else { OnFault::Stop });
-    let decode = |decoded: &mut Decoded| {
+    let decode = |decoded: &mut DecodedBatch| {
         // Batches follow one another without a gap.
         decoded.position = end;
-        // `read_ahead` also replays the buffer after the end or an error. It must be empty then.
+        // Take the records out of the buffer: `read_ahead` also replays it after the end of the
+        // file or an error, and it must be empty then.
         let mut records = std::mem::take(&mut decoded.records);
         let Some(batch) = batches.next().transpose()? else {
             return Ok(false);
@@ -138,15 +139,15 @@ fn reject_transaction_mark(decoded: &mut Result<VersionedRecord, DecodeError>) {
 }
 
 /// The number of a record in the snapshot, where all records have the same offset.
-struct Numbered(Offset);
+struct RecordNumber(Offset);
 
-impl Visitor for Numbered {
+impl Visitor for RecordNumber {
     fn skip(&mut self, bad: &BadRecord) -> String {
         format!("record {} of the snapshot: {}", self.0, bad.cause)
     }
 }
 
-fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::Result<()> {
+fn replay(replayer: &mut Replayer, batch: &DecodedBatch, offset: Offset) -> anyhow::Result<()> {
     let numbers = (0..).map(|index| batch.first_number.plus(index));
     let numbered_records = Vec::from_iter(numbers.zip(&batch.records));
     replayer.replay_in_bulk(
@@ -154,7 +155,7 @@ fn replay(replayer: &mut Replayer, batch: &Decoded, offset: Offset) -> anyhow::R
         |(_, decoded)| Some((&decoded.as_ref().ok()?.record, offset)),
         |replayer, (number, decoded)| {
             let record = decoded.as_ref().map(|versioned| &versioned.record);
-            let replayed = replayer.visit(record, offset, &mut Numbered(*number));
+            let replayed = replayer.visit(record, offset, &mut RecordNumber(*number));
             replayed.map_err(|bad| {
                 let position = batch.position;
                 let why = bad.cause;

@@ -1,4 +1,5 @@
-//! Publishes the status of the node, with what the core does not know.
+//! Publishes the status of the node, and adds what the core does not know, such as the state of
+//! connections and certificates.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,14 +21,14 @@ use super::clock::milliseconds;
 use crate::inspection::source::live::Live;
 use crate::inspection::tree::Provenance;
 
-/// The time between two statuses, in milliseconds.
-const PERIOD_MS: u64 = 250;
+/// The time between two updates of the published status, in milliseconds.
+const PUBLISH_INTERVAL_MS: u64 = 250;
 /// The maximum age of a DescribeQuorum response whose progress of other replicas is shown.
-const DESCRIBED_MS_MAX: u64 = 5_000;
+const DESCRIBE_QUORUM_AGE_MS_MAX: u64 = 5_000;
 
 /// What [`super::prober`] finds out over the network.
 #[derive(Default)]
-pub(super) struct Probed {
+pub(super) struct ProbeResults {
     /// The last response of the leader to DescribeQuorum, with its time.
     pub(super) described: ArcSwapOption<(tokio::time::Instant, DescribeQuorumResponse)>,
     pub(super) reachability: ArcSwap<Reachability>,
@@ -42,7 +43,7 @@ pub(super) struct Probed {
 pub(super) struct Reporter {
     started: Now,
     pub(super) next: Instant,
-    pub(super) probed: Arc<Probed>,
+    pub(super) probed: Arc<ProbeResults>,
     /// The listeners with TLS, by name.
     pub(super) tls: Vec<(String, Tls)>,
     /// The last status's role, epoch and leader, and whether the node was active and current.
@@ -72,7 +73,7 @@ impl Reporter {
         if now.instant < self.next && state == self.last {
             return None;
         }
-        (self.next, self.last) = (now.instant.plus_ms(PERIOD_MS), state);
+        (self.next, self.last) = (now.instant.plus_ms(PUBLISH_INTERVAL_MS), state);
 
         let mut status = node.status(now);
         status.started_at = self.started.wall;
@@ -97,7 +98,7 @@ impl Reporter {
         status.expiring_certificates = expiring.collect();
 
         if let Some(described) = &*self.probed.described.load() {
-            add_described(&mut status, described);
+            add_quorum_description(&mut status, described);
         }
         self.add_connections(&mut status, now, peers);
         Some(status)
@@ -125,7 +126,7 @@ impl Reporter {
             let address = peer.address().to_string();
             let mut voters = status.voters.iter_mut();
             let is_worse = |known: &Connection| has_better_evidence(&connection, known);
-            if let Some(voter) = voters.find(|voter| leads_to(&peer, voter))
+            if let Some(voter) = voters.find(|voter| is_connection_to(&peer, voter))
                 && voter.connection.as_ref().is_none_or(is_worse)
             {
                 voter.connection = Some(connection.clone());
@@ -139,11 +140,12 @@ impl Reporter {
 
 /// Whether `peer` is a connection to `voter`. There can be two, because an observer also calls the
 /// voters as bootstrap servers.
-fn leads_to(peer: &PeerStatus, voter: &Replica) -> bool {
+fn is_connection_to(peer: &PeerStatus, voter: &Replica) -> bool {
     peer.name == PeerName::Node(voter.id) || voter.address == Some(peer.address().to_string())
 }
 
-/// Whether `connection` shows the state of a voter better than `other`, which leads there too.
+/// Whether `connection` shows the state of a voter better than `other`, a second connection to the
+/// same voter.
 fn has_better_evidence(connection: &Connection, other: &Connection) -> bool {
     // If both fail, the first failure is the start of the outage, unless the voter has responded on
     // the other connection since.
@@ -161,7 +163,7 @@ fn has_better_evidence(connection: &Connection, other: &Connection) -> bool {
 }
 
 /// Whether the leader reports that the voter has missed several fetches.
-pub(super) fn is_late(status: &Status, voter: &Replica) -> bool {
+pub(super) fn has_missed_fetches(status: &Status, voter: &Replica) -> bool {
     let contact = health::reported_progress(status, voter).contact(STOP_EVIDENCE_MS);
     health::leader_progress(status).is_some() && contact == Contact::NotFetching
 }
@@ -178,7 +180,7 @@ fn forget_ended_outages(status: &Status, peers: &Peers) {
 
     for peer in peers.status() {
         let mut voters = status.voters.iter();
-        let is_missing = voters.any(|voter| leads_to(&peer, voter) && is_late(status, voter));
+        let is_missing = voters.any(|voter| is_connection_to(&peer, voter) && has_missed_fetches(status, voter));
         // A failure of the connection to the leader is the start of an outage.
         if peer.error.is_some() && !is_missing && peer.name != PeerName::Node(leader) {
             peers.forget_untested_failure(peer.name);
@@ -204,7 +206,7 @@ pub(super) fn report(live: &Live) -> NodeReport {
 
 /// Adds the voters, their addresses and their progress from the leader's DescribeQuorum response to
 /// `status`. The log of a static quorum does not list its voters.
-fn add_described(
+fn add_quorum_description(
     status: &mut Status,
     (at, described): &(tokio::time::Instant, DescribeQuorumResponse),
 ) {
@@ -225,7 +227,7 @@ fn add_described(
     }
 
     let age_ms = milliseconds(at.elapsed());
-    let is_recent = age_ms < DESCRIBED_MS_MAX;
+    let is_recent = age_ms < DESCRIBE_QUORUM_AGE_MS_MAX;
     if let Some(leader) = status.leader
         && is_recent
         && described.hint.epoch == status.epoch

@@ -25,17 +25,17 @@ const IMPORTANT_BYTES_MAX: usize = 2 * PENDING_BYTES_MAX;
 /// Writes up to this size do not mix with those of other processes to the same pipe (`PIPE_BUF`).
 const ATOMIC_BYTES_MAX: usize = 4_096;
 
-/// The writer makes at most this many writes in each [`BURST`]. Otherwise each line of a flood
-/// would wake it.
+/// The writer makes at most this many writes in each [`BURST_WINDOW`]. Otherwise each line of a
+/// flood would wake it.
 const BURST_WRITES: usize = 4;
-const BURST: Duration = Duration::from_millis(20);
+const BURST_WINDOW: Duration = Duration::from_millis(20);
 
 /// How long to wait for the writer at the end of the process and after a panic.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-static STDERR: Lines = Lines::new();
-static LOG_FILE: Lines = Lines::new();
-static AUTHORIZER_FILE: Lines = Lines::new();
+static STDERR: LineQueue = LineQueue::new();
+static LOG_FILE: LineQueue = LineQueue::new();
+static AUTHORIZER_FILE: LineQueue = LineQueue::new();
 
 /// Starts the writer, which also prints panics.
 ///
@@ -65,7 +65,7 @@ pub fn copy_to_authorizer_file(path: &Path) -> io::Result<()> {
 
 fn spawn_writer(
     name: &'static str,
-    lines: &'static Lines,
+    lines: &'static LineQueue,
     mut out: impl Write + Send + 'static,
 ) -> io::Result<()> {
     let write = move || {
@@ -77,7 +77,7 @@ fn spawn_writer(
                 });
             }
             #[expect(clippy::disallowed_methods, reason = "it limits the rate of writes")]
-            thread::sleep(BURST.saturating_sub(start.elapsed()));
+            thread::sleep(BURST_WINDOW.saturating_sub(start.elapsed()));
         }
     };
 
@@ -132,7 +132,7 @@ pub fn say(text: &str) {
     if STDERR.lock().has_writer {
         LogLine::FOR_ROOT.add(line.as_bytes(), IMPORTANT_BYTES_MAX);
     } else {
-        // stderr may be closed.
+        // The error is ignored, because stderr may be closed.
         let _ = io::stderr().write_all(line.as_bytes());
     }
 }
@@ -163,7 +163,7 @@ fn print_panic(panic: &PanicHookInfo<'_>) {
 }
 
 /// The end of the whole lines that one atomic write can take, or else of the first line.
-fn atomic_end(bytes: &[u8]) -> usize {
+fn atomic_write_len(bytes: &[u8]) -> usize {
     let is_end = |byte: &u8| *byte == b'\n';
     let short = &bytes[..bytes.len().min(ATOMIC_BYTES_MAX)];
     let last = short.iter().rposition(is_end);
@@ -172,12 +172,12 @@ fn atomic_end(bytes: &[u8]) -> usize {
 }
 
 /// The buffer between all threads and the writer.
-struct Lines {
-    pending: Mutex<Pending>,
+struct LineQueue {
+    pending: Mutex<QueueState>,
     changed: Condvar,
 }
 
-struct Pending {
+struct QueueState {
     bytes: Vec<u8>,
     /// The number of lines that were dropped after those in `bytes`.
     dropped: u64,
@@ -186,9 +186,9 @@ struct Pending {
     has_writer: bool,
 }
 
-impl Lines {
+impl LineQueue {
     const fn new() -> Self {
-        let pending = Pending {
+        let pending = QueueState {
             bytes: Vec::new(),
             dropped: 0,
             is_writing: false,
@@ -200,7 +200,7 @@ impl Lines {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Pending> {
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -223,7 +223,7 @@ impl Lines {
 
     /// Waits for lines and writes them; `log_dropped` gets the number of dropped lines.
     fn write_pending(&self, out: &mut impl Write, log_dropped: impl FnOnce(u64)) {
-        let nothing = |pending: &mut Pending| pending.bytes.is_empty();
+        let nothing = |pending: &mut QueueState| pending.bytes.is_empty();
         let pending = self.changed.wait_while(self.lock(), nothing);
         let mut pending = pending.unwrap_or_else(PoisonError::into_inner);
         pending.is_writing = true;
@@ -234,7 +234,7 @@ impl Lines {
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             let lines;
-            (lines, rest) = rest.split_at(atomic_end(rest));
+            (lines, rest) = rest.split_at(atomic_write_len(rest));
             // A full disk or a closed pipe must not stop the controller.
             let _ = out.write_all(lines);
         }
@@ -247,8 +247,8 @@ impl Lines {
     }
 
     fn flush(&self, timeout: Duration) {
-        let is_unwritten = |pending: &mut Pending| pending.is_writing || !pending.bytes.is_empty();
-        // After the timeout the rest is lost.
+        let is_unwritten = |pending: &mut QueueState| pending.is_writing || !pending.bytes.is_empty();
+        // Lines that are not written within the timeout are lost.
         let _ = self
             .changed
             .wait_timeout_while(self.lock(), timeout, is_unwritten);
@@ -261,7 +261,7 @@ mod tests {
 
     use super::*;
 
-    fn fill(lines: &Lines, count: usize) {
+    fn fill(lines: &LineQueue, count: usize) {
         for number in 0..count {
             lines.add(format!("{number}\n").as_bytes(), 6);
         }
@@ -269,7 +269,7 @@ mod tests {
 
     #[test]
     fn lines_above_the_limit_are_dropped_and_counted() {
-        let lines = Lines::new();
+        let lines = LineQueue::new();
         fill(&lines, 5);
         lines.add(b"why it ends\n", 12);
         let (mut out, mut dropped) = (Vec::new(), 0);
@@ -289,7 +289,7 @@ mod tests {
             ([97, 4_000, 1], 97),
             ([5_000, 1, 1], 5_000),
         ] {
-            assert_eq!(atomic_end(sizes.map(line).concat().as_bytes()), end);
+            assert_eq!(atomic_write_len(sizes.map(line).concat().as_bytes()), end);
         }
     }
 
@@ -313,7 +313,7 @@ mod tests {
 
     #[test]
     fn blocked_reader_delays_only_a_flush_until_its_timeout() {
-        let lines = Lines::new();
+        let lines = LineQueue::new();
         let (written, lines_written) = channel();
         let (go, go_on) = channel();
         let mut out = Slow { written, go_on };

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::inspection::source::live::Live;
 
 /// The interval between two notifications. It is enough for a `WatchdogSec` of 2 or more.
-const PERIOD: Duration = Duration::from_millis(500);
+const NOTIFY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Reports the node until `stop` closes, if systemd started it. The node counts as started without
 /// a quorum, or else the first voter would block its own start.
@@ -27,7 +27,8 @@ pub(super) async fn notify(live: Arc<Live>, mut stop: watch::Receiver<()>) {
 
     let mut reported = None;
     loop {
-        // Only a working core thread renews the status, so a blocked one triggers the watchdog.
+        // Notify only if the status is new. The core thread renews it, so a blocked core thread
+        // triggers systemd's watchdog.
         let status = live.status();
         if reported != Some(status.at) {
             let text = message(&status, reported.is_none());
@@ -36,7 +37,7 @@ pub(super) async fn notify(live: Arc<Live>, mut stop: watch::Receiver<()>) {
                 Err(error) => tracing::debug!("Cannot notify systemd at {name}: {error}"),
             }
         }
-        if timeout(PERIOD, stop.changed()).await.is_ok() {
+        if timeout(NOTIFY_INTERVAL, stop.changed()).await.is_ok() {
             return;
         }
     }

@@ -34,7 +34,7 @@ impl CoreThread {
     ) -> oneshot::Receiver<T> {
         let (sender, done) = oneshot::channel();
         let work = move || drop(sender.send(work()));
-        // The thread runs until this side is dropped.
+        // The send cannot fail, because the core thread runs until this sender is dropped.
         drop(self.0.send(Box::new(work)));
         done
     }
@@ -44,7 +44,8 @@ impl WorkQueue {
     /// Runs all functions until [`CoreThread`] is dropped.
     pub(super) fn run(self) {
         while let Ok(work) = self.0.recv() {
-            // After a panic the sender of the result is dropped.
+            // A panic drops the sender of the result, which tells the caller that the work has
+            // failed.
             let _ = catch_unwind(AssertUnwindSafe(work));
         }
     }

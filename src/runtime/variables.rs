@@ -17,9 +17,9 @@ const RESTORED: &str = "KRAFTD_RESTORED";
 const DAMAGE_PREFIX: &str = "damage-";
 /// How far the time in `KRAFTD_RESTORED` may be in the future, as the operator's clock may be
 /// ahead. The limit is low because the variable applies to every start until that time.
-const AHEAD_MS_MAX: i64 = 300_000;
+const CLOCK_SKEW_MS_MAX: i64 = 300_000;
 
-fn variable(name: &str) -> Option<String> {
+fn non_empty_variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|text| !text.is_empty())
 }
 
@@ -32,7 +32,7 @@ pub(super) fn apply(
     written: Timestamp,
     now: Now,
 ) -> anyhow::Result<()> {
-    if let Some(text) = variable(ACCEPT_LOST_LOG).filter(|text| !text.starts_with(DAMAGE_PREFIX)) {
+    if let Some(text) = non_empty_variable(ACCEPT_LOST_LOG).filter(|text| !text.starts_with(DAMAGE_PREFIX)) {
         options.accepted_log = parse_position(&text);
         // An invalid value does not stop the start: only a running node can report the valid one.
         if options.accepted_log.is_none() {
@@ -44,8 +44,8 @@ pub(super) fn apply(
         }
     }
 
-    if let Some(text) = variable(RESTORED) {
-        let applies = is_restored(&text, written, now.wall)?;
+    if let Some(text) = non_empty_variable(RESTORED) {
+        let applies = restore_applies(&text, written, now.wall)?;
         options.is_restored |= applies;
         let effect = if applies { "applies" } else { "has no effect" };
         let written = iso_time(written);
@@ -61,10 +61,10 @@ fn parse_position(text: &str) -> Option<(Epoch, Offset)> {
 
 /// Whether the restore at the time in `text` still applies. A directory with a record from after
 /// the restore has recovered, or has recorded its loss.
-fn is_restored(text: &str, written: Timestamp, now: Timestamp) -> anyhow::Result<bool> {
+fn restore_applies(text: &str, written: Timestamp, now: Timestamp) -> anyhow::Result<bool> {
     let problem = match text.parse().map(jiff::Timestamp::as_millisecond) {
         Ok(ms) if ms < written.0 => return Ok(false),
-        Ok(ms) if ms <= now.0.saturating_add(AHEAD_MS_MAX) => return Ok(true),
+        Ok(ms) if ms <= now.0.saturating_add(CLOCK_SKEW_MS_MAX) => return Ok(true),
         Ok(_) => "is in the future",
         Err(_) => "is not a timestamp with a time zone",
     };
@@ -93,7 +93,7 @@ pub(super) fn check_damage_accepted(fault: StorageFault, dir: &Path) -> anyhow::
     let checksum = crc32c::crc32c(format!("{sentence} {modified:?}").as_bytes());
     let value = format!("{DAMAGE_PREFIX}{checksum:08x}");
 
-    match variable(ACCEPT_LOST_LOG) {
+    match non_empty_variable(ACCEPT_LOST_LOG) {
         Some(given) if given == value => Ok(()),
         _ => bail!(
             "{sentence} You can also set the environment variable {ACCEPT_LOST_LOG}={value} \
@@ -119,7 +119,7 @@ mod tests {
             ("1970-01-01T02:00:00", 1, 3, "not a timestamp"),
             ("true", 1, 3, "not a timestamp"),
         ] {
-            let found = is_restored(text, Timestamp(written * HOUR), Timestamp(now * HOUR));
+            let found = restore_applies(text, Timestamp(written * HOUR), Timestamp(now * HOUR));
             assert!(format!("{found:?}").contains(expected), "{text}: {found:?}");
         }
     }

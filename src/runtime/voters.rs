@@ -1,5 +1,5 @@
-//! Asks the other voters for their own views, so that a node's page knows what `kraftd quorum`
-//! knows. Only kraftd adds its whole view to DescribeQuorum.
+//! Queries the other voters for their views of the quorum, so that a node's status page shows what
+//! `kraftd quorum` shows. Only kraftd adds its whole view to DescribeQuorum.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use kraftd_network::client::{PeerSettings, catch_panic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use super::status::{Probed, is_late};
+use super::status::{ProbeResults, has_missed_fetches};
 use crate::inspection::clients::quorum::view;
 use crate::inspection::source::live::Live;
 
-const TICK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between two queries of a voter while something is wrong.
-const ALERT_INTERVAL: Duration = Duration::from_secs(2);
+const UNHEALTHY_QUERY_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval between two queries of a voter while nothing is wrong.
-const CALM_INTERVAL: Duration = Duration::from_secs(10);
+const HEALTHY_QUERY_INTERVAL: Duration = Duration::from_secs(10);
 /// The backoff after a failed authentication, which the voter logs each time.
-const REFUSED_BACKOFF: Duration = Duration::from_secs(30);
+const AUTH_FAILURE_BACKOFF: Duration = Duration::from_secs(30);
 /// The backoff after a denied request, which the voter logs each time.
 const DENIED_BACKOFF: Duration = Duration::from_secs(600);
 
 /// What this node knows of one process of a voter.
-struct Known {
+struct QueriedVoter {
     incarnation: Option<Uuid>,
     asked_at: Instant,
     heard: VoterQueryResult,
@@ -40,7 +40,7 @@ struct Known {
     last_view: Option<VoterFacts>,
 }
 
-impl Known {
+impl QueriedVoter {
     /// Whether to query the voter again. `interval` is zero if an HTTP request waits for the
     /// result.
     fn is_due(&self, status: &Status, interval: Duration) -> bool {
@@ -48,10 +48,10 @@ impl Known {
         let wait = match &self.heard.view {
             Ok(view) if view.implementation().is_none() => DENIED_BACKOFF,
             Err(Reason::Failed(call)) if is_refusal(&call.step) && !interval.is_zero() => {
-                REFUSED_BACKOFF
+                AUTH_FAILURE_BACKOFF
             }
             _ if self.heard.leadership_at_query != leadership(status) => Duration::ZERO,
-            Err(_) => interval.min(ALERT_INTERVAL),
+            Err(_) => interval.min(UNHEALTHY_QUERY_INTERVAL),
             Ok(_) => interval,
         };
         self.asked_at.elapsed() >= wait
@@ -61,15 +61,15 @@ impl Known {
 /// When each voter was last seen to be down. A Java controller does not report its uptime, so only
 /// this shows that it is starting.
 #[derive(Default)]
-struct Absences(BTreeMap<NodeId, Instant>);
+struct VoterDowntimes(BTreeMap<NodeId, Instant>);
 
-impl Absences {
+impl VoterDowntimes {
     /// Records which voters are down or have restarted. `process` gives the incarnation with which
     /// a controller is registered.
     fn note(
         &mut self,
         status: &Status,
-        known: &BTreeMap<NodeId, Known>,
+        known: &BTreeMap<NodeId, QueriedVoter>,
         process: impl Fn(NodeId) -> Option<Uuid>,
         now: Instant,
     ) {
@@ -80,9 +80,11 @@ impl Absences {
                 continue;
             };
 
-            // A failed query alone can be due to a firewall, and a late fetch to a slow disk.
+            // A voter counts as down only if the query has failed, and it has missed fetches or
+            // there is no leader. A failed query alone can be due to a firewall, and a late fetch
+            // to a slow disk.
             let has_failed = matches!(old.heard.view, Err(Reason::Failed(_)));
-            let is_down = has_failed && (status.leader.is_none() || is_late(status, voter));
+            let is_down = has_failed && (status.leader.is_none() || has_missed_fetches(status, voter));
             if is_down || old.incarnation != process(voter.id) {
                 self.0.insert(voter.id, now);
             }
@@ -95,7 +97,7 @@ impl Absences {
 }
 
 /// Publishes which voters run kraftd, and their protections.
-fn publish_views(known: &BTreeMap<NodeId, Known>, probed: &Probed) {
+fn publish_views(known: &BTreeMap<NodeId, QueriedVoter>, probed: &ProbeResults) {
     let mut is_kraftd = BTreeMap::new();
     let mut protections = BTreeMap::new();
     for (id, voter) in known {
@@ -115,11 +117,11 @@ fn publish_views(known: &BTreeMap<NodeId, Known>, probed: &Probed) {
 }
 
 /// Queries the other voters and publishes their views, until its task is dropped.
-pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Arc<Probed>) {
-    let mut known = BTreeMap::<NodeId, Known>::new();
-    let mut absences = Absences::default();
+pub(super) async fn keep_querying(live: Arc<Live>, peers: PeerSettings, probed: Arc<ProbeResults>) {
+    let mut known = BTreeMap::<NodeId, QueriedVoter>::new();
+    let mut absences = VoterDowntimes::default();
     loop {
-        let is_wanted = timeout(TICK, live.voters().wanted()).await.is_ok();
+        let is_wanted = timeout(CHECK_INTERVAL, live.voters().wanted()).await.is_ok();
         let status = live.status();
         let asked_at = Instant::now();
 
@@ -131,16 +133,16 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
 
         let findings = quorum::findings(&live.quorum_facts(&status), status.at);
         let has_fault = |voter: &Replica| {
-            health::replica_fault(&status, voter).is_some() || is_late(&status, voter)
+            health::replica_fault(&status, voter).is_some() || has_missed_fetches(&status, voter)
         };
         let is_alert =
             findings.iter().any(|found| found.is_problem()) || status.voters.iter().any(has_fault);
         let interval = if is_wanted {
             Duration::ZERO
         } else if is_alert {
-            ALERT_INTERVAL
+            UNHEALTHY_QUERY_INTERVAL
         } else {
-            CALM_INTERVAL
+            HEALTHY_QUERY_INTERVAL
         };
 
         let mut queries = JoinSet::new();
@@ -168,7 +170,7 @@ pub(super) async fn keep_asking(live: Arc<Live>, peers: PeerSettings, probed: Ar
                 view,
                 since_return_ms: None,
             };
-            let new = Known {
+            let new = QueriedVoter {
                 incarnation: process(id),
                 asked_at,
                 heard,

@@ -1,5 +1,5 @@
-//! The one way in which a command looks at a cluster. It reads the metadata log if it can, and else
-//! what the brokers tell.
+//! Collects the metadata and the state of a cluster for the diagnostic commands. It reads the
+//! metadata log if it can, and otherwise queries the brokers.
 
 mod proof;
 mod session;
@@ -34,11 +34,11 @@ use crate::inspection::history::client_events::ChangeLog;
 use crate::inspection::source::observation::{Metadata, Observation};
 
 /// The interval between two queries of a quorum that is electing a leader.
-const ELECTION_POLL: Duration = Duration::from_millis(200);
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What a command needs besides the present metadata and the answers of the controllers.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Wanted {
+pub(super) struct CollectOptions {
     /// Whether the command needs the timeline and the recent changes.
     pub(super) history: bool,
     /// Whether the command needs proof that each node has run since the command began to ask.
@@ -62,7 +62,7 @@ pub(super) struct Collector<'a> {
     /// The changes in the last log that was read, if the history is wanted.
     pub(super) changes: ChangeLog,
     path: Option<&'a Path>,
-    wanted: Wanted,
+    wanted: CollectOptions,
     session: Option<BrokerSession>,
     /// Set if the last observation got current metadata from the brokers instead of the metadata
     /// log, and the user has named no controllers. The next observation then asks the brokers
@@ -77,8 +77,8 @@ pub(super) fn findings_of_quorum(facts: &ClusterFacts) -> Vec<Finding> {
     quorum::findings(facts, wall_clock())
 }
 
-/// The finding that the user may not read the leader's report.
-pub(super) fn denial(facts: &ClusterFacts) -> Option<Finding> {
+/// The finding that this principal may not describe the quorum, if there is one.
+pub(super) fn denial_finding(facts: &ClusterFacts) -> Option<Finding> {
     let mut findings = findings_of_quorum(facts).into_iter();
     findings.find(|found| found.check == Check::Denied)
 }
@@ -91,7 +91,7 @@ pub(super) fn is_client_rejected(answers: &[Answer]) -> bool {
 }
 
 /// Returns `failure`, as a denial if all controllers have rejected the client.
-fn with_rejection(failure: &Failure, answers: &[Answer]) -> Failure {
+fn denial_if_rejected(failure: &Failure, answers: &[Answer]) -> Failure {
     if is_client_rejected(answers) {
         FailureKind::Denied.with(failure.text.clone())
     } else {
@@ -100,7 +100,7 @@ fn with_rejection(failure: &Failure, answers: &[Answer]) -> Failure {
 }
 
 impl<'a> Collector<'a> {
-    pub(super) fn new(source: &'a SourceArgs, wanted: Wanted) -> Self {
+    pub(super) fn new(source: &'a SourceArgs, wanted: CollectOptions) -> Self {
         Self {
             remote: Remote::new(&source.fetch),
             changes: ChangeLog::default(),
@@ -112,8 +112,8 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Looks at the cluster once. Fails only if the command itself is wrong: an observation can
-    /// lack the metadata.
+    /// Collects the cluster's state once. Fails only if the command's arguments are wrong: if no
+    /// node serves the metadata, the observation has none.
     pub(super) fn observe(&mut self) -> Result<Observation, Failure> {
         let mut reports = Reports::new(self.wanted.proof);
         let mut seen = match self.fallback.take() {
@@ -133,7 +133,8 @@ impl<'a> Collector<'a> {
             self.may_have_missed_leader = false;
         }
 
-        // If the metadata comes from the brokers, their view already has what they deny.
+        // Record the brokers as a failed source if they have not responded, or have denied a
+        // request. If the metadata comes from the brokers, their view already lists what they deny.
         let source = &mut seen.cluster.source;
         let denial = match source.kind {
             SourceKind::Log => self
@@ -213,20 +214,20 @@ impl<'a> Collector<'a> {
     /// Queries the controllers. A command cannot tell how long the leader has been missing, so it
     /// retries for as long as a leader change may take. A command that needs a liveness proof does
     /// not retry here, because [`Reports`] waits for the new leader.
-    fn facts_after_handover(&self) -> Result<ClusterFacts, Failure> {
+    fn facts_after_election(&self) -> Result<ClusterFacts, Failure> {
         let deadline = now() + Duration::from_millis(HANDOVER_MS);
         loop {
             let facts = self.remote.controller_facts()?;
             if self.wanted.proof || !facts.controllers().may_be_electing() || now() >= deadline {
                 return Ok(facts);
             }
-            sleep(ELECTION_POLL);
+            sleep(ELECTION_POLL_INTERVAL);
         }
     }
 
     /// Reads the metadata log. Falls back to the brokers if the controllers do not serve it.
     fn observe_log(&mut self, mut reports: Reports) -> Result<Observation, Failure> {
-        let facts = match reports.before(|| self.facts_after_handover()) {
+        let facts = match reports.before(|| self.facts_after_election()) {
             Ok(facts) if lacks_leader(&facts) => return self.observe_brokers(facts, None, reports),
             Ok(facts) => facts,
             Err(failure) => {
@@ -235,8 +236,9 @@ impl<'a> Collector<'a> {
             }
         };
 
-        // The principal at the brokers may have the permission for the leader's report.
-        if let Some(found) = denial(&facts)
+        // The controllers deny DescribeQuorum, but the principal that this command uses at the
+        // brokers may be allowed to send it through a broker.
+        if let Some(found) = denial_finding(&facts)
             && self.wanted.proof
             && !self.remote.names_controllers()
             && self
@@ -253,9 +255,9 @@ impl<'a> Collector<'a> {
         match past.map_err(report::as_failure) {
             Ok(past) => {
                 let facts = reports.after(facts, || self.remote.controller_facts())?;
-                self.combine(facts, past)
+                self.observation_from_log(facts, past)
             }
-            // The wait for the log has outdated the answers of the controllers.
+            // Waiting for the log took time, so query the controllers again.
             Err(why) if why.kind == FailureKind::Unreachable && facts.quorum.leader.is_some() => {
                 self.observe_brokers(self.remote.controller_facts()?, Some(why), reports)
             }
@@ -264,7 +266,7 @@ impl<'a> Collector<'a> {
     }
 
     /// Builds the observation from the controllers' facts and the metadata in the log.
-    fn combine(&mut self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
+    fn observation_from_log(&mut self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
         facts.source.lacks_records = past.lacks_records;
         facts.source.unknown_feature_level = past.unknown_level;
         facts.source.offset = Some(past.provenance.offset);
@@ -340,7 +342,7 @@ impl<'a> Collector<'a> {
                 has_leader,
             });
         } else if let Some(failure) = &obstacle {
-            let failure = with_rejection(failure, &direct.answers);
+            let failure = denial_if_rejected(failure, &direct.answers);
             self.may_have_missed_leader =
                 failure.kind == FailureKind::Unreachable && !direct.controllers().views.is_empty();
             facts.source.note_controller_failure(&failure);
@@ -353,8 +355,9 @@ impl<'a> Collector<'a> {
         })
     }
 
-    /// Renews the view of the session, and returns the facts of the quorum: with the leader's
-    /// report from a broker, unless `direct` has one. `None` without brokers.
+    /// Reads the metadata from the brokers again, and returns the facts of the quorum. Unless
+    /// `direct` has the leader's DescribeQuorum response, a broker forwards that request. `None`
+    /// without brokers.
     fn read_brokers(
         &mut self,
         direct: &ClusterFacts,
@@ -372,7 +375,8 @@ impl<'a> Collector<'a> {
                 .map(Some);
         }
 
-        // No leader responds directly, so the proof starts again with forwarded reports.
+        // No leader responds directly, so the liveness proof starts again, with DescribeQuorum
+        // requests that a broker forwards.
         let mut reports = Reports::new(self.wanted.proof);
         let forwarded =
             |session: &mut BrokerSession| Ok(remote.facts_of(Vec::from_iter(session.report())));

@@ -7,15 +7,15 @@ use kraftd_common::Failure;
 use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::stop::LivenessProof;
 
-/// The interval between two reports for a proof.
-const POLL: Duration = Duration::from_millis(80);
-/// How long a proof may take, such as while the leader changes.
-const PROOF_MS_MAX: u64 = 10_000;
+/// The interval between two DescribeQuorum requests of a liveness proof.
+const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(80);
+/// How long a liveness proof may take, such as while the leader changes.
+const PROOF_TIMEOUT_MS: u64 = 10_000;
 
-/// Queries the reports of the quorum's leader, as many as the proof needs.
+/// Repeats DescribeQuorum until the leader's responses prove which nodes are running.
 pub(super) struct Reports {
     start: Instant,
-    /// The proof so far; `None` if the command needs none.
+    /// The liveness proof so far; `None` if the command needs none.
     proof: Option<LivenessProof>,
 }
 
@@ -39,7 +39,7 @@ impl Reports {
 
         let is_proven = (self.proof.as_mut())
             .is_none_or(|proof| proof.mark_unproven_nodes(&mut facts.quorum, times));
-        Ok((facts, is_proven || requested_ms > PROOF_MS_MAX))
+        Ok((facts, is_proven || requested_ms > PROOF_TIMEOUT_MS))
     }
 
     /// Queries reports until the liveness proof is complete or has timed out, and returns the last
@@ -52,7 +52,7 @@ impl Reports {
             if let (facts, true) = self.next(&mut query)? {
                 return Ok(facts);
             }
-            sleep(POLL);
+            sleep(REPORT_POLL_INTERVAL);
         }
     }
 

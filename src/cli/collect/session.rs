@@ -46,7 +46,7 @@ impl BrokerSession {
         self.network.block_on(self.view.renew(Depth::All))
     }
 
-    /// A new report of the quorum's leader.
+    /// Sends DescribeQuorum through a broker, and returns the leader's response.
     pub(in crate::cli) fn report(&mut self) -> Option<Answer> {
         self.network.block_on(self.view.report())
     }

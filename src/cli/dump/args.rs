@@ -26,7 +26,7 @@ pub(in crate::cli) struct DumpArgs {
     /// Only records from offset A to B, inclusive; either may be omitted. In a checkpoint, offsets
     /// start at 0.
     #[arg(long, value_name = "A..B", allow_hyphen_values = true)]
-    pub(in crate::cli) offsets: Option<Offsets>,
+    pub(in crate::cli) offsets: Option<OffsetRange>,
     /// Only records of this type, such as TOPIC_RECORD, topic, acl or LeaderChange; may be
     /// repeated.
     #[arg(long = "type", value_name = "TYPE")]
@@ -46,12 +46,12 @@ pub(in crate::cli) struct DumpArgs {
 
 /// The value of `--offsets`: `A..B`, both inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::cli) struct Offsets {
+pub(in crate::cli) struct OffsetRange {
     pub(super) first: i64,
     pub(super) last: i64,
 }
 
-impl FromStr for Offsets {
+impl FromStr for OffsetRange {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Self> {

@@ -23,7 +23,7 @@ use kraftd_storage::reader::{DamageKind, Item, MetadataFile, Source};
 
 pub(super) use self::args::DumpArgs;
 use self::print::Printer;
-use self::read::{Read, read};
+use self::read::{DecodedRecord, for_each_record};
 use self::select::Selection;
 use super::progress::Progress;
 use super::remote::Remote;
@@ -31,7 +31,7 @@ use super::report;
 use crate::inspection::source::origin::Origin;
 
 /// The exit code of `--verify` with findings.
-const FOUND: u8 = 2;
+const EXIT_FINDINGS: u8 = 2;
 
 /// Runs the command.
 pub(super) fn run(args: &DumpArgs) -> anyhow::Result<ExitCode> {
@@ -80,7 +80,7 @@ pub(super) fn dump(
 
     if args.verify {
         if !verify::verify(&sources, args.json, out)? {
-            return Ok(FOUND);
+            return Ok(EXIT_FINDINGS);
         }
         return Ok(u8::from(!complaints.is_empty()));
     }
@@ -89,10 +89,10 @@ pub(super) fn dump(
     // Most records name their topic only by id, so a first pass collects the topic's ids.
     if args.topic.is_some() {
         for source in &sources {
-            // The second pass reports errors.
+            // Read errors are ignored here, because the second pass reports them.
             for item in source.files().flat_map(|file| source.walk(file)) {
                 if let Ok(Item::Batch { batch, .. }) = item {
-                    read(&batch, |_, read| {
+                    for_each_record(&batch, |_, read| {
                         selection.note_topic_id(&read);
                         Ok(())
                     })?;
@@ -116,7 +116,7 @@ pub(super) fn dump(
     };
     for source in &sources {
         for file in source.files() {
-            dump.file(source, file)?;
+            dump.print_file(source, file)?;
         }
     }
 
@@ -126,8 +126,8 @@ pub(super) fn dump(
     Ok(u8::from(!dump.complaints.is_empty()))
 }
 
-/// Opens the files at `path`. Those of a backup stay readable after its temporary directory is
-/// deleted.
+/// Opens the segments and checkpoints at `path`. The files of a backup stay readable after its
+/// temporary directory is deleted.
 fn open(path: &Path) -> Result<Source, Failure> {
     Origin::Files(path.into()).read(|files| Ok(Source::open(files)?))
 }
@@ -144,14 +144,14 @@ struct Dump<'a> {
     complaints: &'a mut Vec<String>,
 }
 
-/// The maximum number of lines on stderr.
-const COMPLAINTS_MAX: usize = 20;
+/// The maximum number of errors that are printed to stderr.
+const ERRORS_MAX: usize = 20;
 
 impl Dump<'_> {
-    fn complain(&mut self, sentence: &str) {
+    fn add_error(&mut self, sentence: &str) {
         let sentence = match self.complaints.len() {
-            COMPLAINTS_MAX.. => return,
-            n if n + 1 == COMPLAINTS_MAX => {
+            ERRORS_MAX.. => return,
+            n if n + 1 == ERRORS_MAX => {
                 "further records could not be read; see the dump on stdout"
             }
             _ => sentence,
@@ -159,22 +159,22 @@ impl Dump<'_> {
         self.complaints.push(sentence.to_owned());
     }
 
-    fn file(&mut self, source: &Source, file: &MetadataFile) -> io::Result<()> {
+    fn print_file(&mut self, source: &Source, file: &MetadataFile) -> io::Result<()> {
         self.printer.begin_file(file)?;
 
         for item in source.walk(file) {
             match item {
                 Ok(Item::Batch { position, batch }) => {
                     self.progress.at(self.total, self.done + position);
-                    self.batch(&file.path, position, &batch)?;
+                    self.print_batch(&file.path, position, &batch)?;
                 }
                 Ok(Item::Damage(damage)) => {
                     if damage.kind != DamageKind::TornTail {
-                        self.complain(&damage.description);
+                        self.add_error(&damage.description);
                     }
                     self.printer.damage(&damage)?;
                 }
-                Err(fault) => self.complain(&fault.to_string()),
+                Err(fault) => self.add_error(&fault.to_string()),
             }
         }
         self.done += file.bytes;
@@ -183,13 +183,13 @@ impl Dump<'_> {
 
     /// Prints the selected records of a batch, and the batch itself if there are any or if
     /// everything is selected.
-    fn batch(&mut self, path: &Path, position: u64, batch: &Batch) -> io::Result<()> {
+    fn print_batch(&mut self, path: &Path, position: u64, batch: &Batch) -> io::Result<()> {
         let mut has_started = self.selection.is_all();
         if has_started {
             self.printer.begin_batch(position, batch.header(), true)?;
         }
 
-        read(batch, |raw, read| {
+        for_each_record(batch, |raw, read| {
             let offset = raw.map(|record| record.offset);
             if !self.selection.wants(offset, &read) {
                 return Ok(());
@@ -200,9 +200,9 @@ impl Dump<'_> {
                 has_started = true;
                 self.printer.begin_batch(position, batch.header(), true)?;
             }
-            if let Read::Unknown(reason) = &read {
+            if let DecodedRecord::Unknown(reason) = &read {
                 let at = offset.unwrap_or_else(|| batch.base_offset());
-                self.complain(&format!(
+                self.add_error(&format!(
                     "{}: the record at offset {at} (batch at byte {position}) cannot be read: \
                      {reason}",
                     path.display()

@@ -12,7 +12,7 @@ use kraftd_storage::snapshot::bootstrap::BOOTSTRAP_FILE;
 use serde_json::{Map, Value, json};
 
 use super::args::DumpArgs;
-use super::read::Read;
+use super::read::DecodedRecord;
 use crate::inspection::tree::secrets::is_secret_config;
 
 /// Replaces a secret, as in Kafka's logs.
@@ -21,7 +21,7 @@ const REDACTED: &str = "(redacted)";
 /// The maximum number of bytes that are printed of an unreadable value.
 const HEX_BYTES_MAX: usize = 1024;
 
-/// Prints files in turn.
+/// Prints the batches and records of one file after another.
 pub(super) struct Printer<'a> {
     args: &'a DumpArgs,
     out: &'a mut dyn Write,
@@ -125,7 +125,7 @@ impl<'a> Printer<'a> {
         &mut self,
         batch: &Batch,
         raw: Option<&RawRecord>,
-        read: &Read,
+        read: &DecodedRecord,
     ) -> io::Result<()> {
         if self.args.json {
             let comma = if self.has_record { "," } else { "" };
@@ -135,7 +135,7 @@ impl<'a> Printer<'a> {
         }
         let Some(raw) = raw else {
             return match read {
-                Read::Unknown(reason) => writeln!(self.out, "| unreadable: {reason}"),
+                DecodedRecord::Unknown(reason) => writeln!(self.out, "| unreadable: {reason}"),
                 _ => Ok(()),
             };
         };
@@ -154,34 +154,34 @@ impl<'a> Printer<'a> {
         )?;
 
         match read {
-            Read::Metadata(record) => {
-                let payload = text(&self.payload(record));
+            DecodedRecord::Metadata(record) => {
+                let payload = text(&self.payload_json(record));
                 writeln!(self.out, "payload: {payload}")
             }
-            Read::Control(record) => {
+            DecodedRecord::Control(record) => {
                 // Kafka's tool prints a colon only after this name.
                 let name = record.name();
                 let colon = if name == "LeaderChange" { ":" } else { "" };
                 writeln!(self.out, "{name}{colon} {}", record.text())
             }
-            Read::Unknown(reason) => {
-                let details = text(&Value::Object(self.unknown(batch, raw)));
+            DecodedRecord::Unknown(reason) => {
+                let details = text(&Value::Object(self.unreadable_record_json(batch, raw)));
                 writeln!(self.out, "unreadable: {reason} {details}")
             }
         }
     }
 
-    fn payload(&self, record: &VersionedRecord) -> Value {
+    fn payload_json(&self, record: &VersionedRecord) -> Value {
         let mut payload = record.json();
         if !self.args.show_secrets
             && let Some(data) = payload.get_mut("data")
         {
-            mask(&record.record, data);
+            redact_secrets(&record.record, data);
         }
         payload
     }
 
-    fn record_json(&self, batch: &Batch, raw: Option<&RawRecord>, read: &Read) -> Value {
+    fn record_json(&self, batch: &Batch, raw: Option<&RawRecord>, read: &DecodedRecord) -> Value {
         let mut object = Map::new();
         if let Some(raw) = raw {
             object.insert("offset".to_owned(), json!(raw.offset.0));
@@ -189,19 +189,19 @@ impl<'a> Printer<'a> {
         }
 
         match read {
-            Read::Metadata(record) => {
-                if let Value::Object(payload) = self.payload(record) {
+            DecodedRecord::Metadata(record) => {
+                if let Value::Object(payload) = self.payload_json(record) {
                     object.extend(payload);
                 }
             }
-            Read::Control(record) => {
+            DecodedRecord::Control(record) => {
                 object.insert("type".to_owned(), json!(record.name()));
                 object.insert("version".to_owned(), json!(record.version()));
                 object.insert("data".to_owned(), record.json());
             }
-            Read::Unknown(reason) => {
+            DecodedRecord::Unknown(reason) => {
                 if let Some(raw) = raw {
-                    object.extend(self.unknown(batch, raw));
+                    object.extend(self.unreadable_record_json(batch, raw));
                 }
                 object.insert("error".to_owned(), json!(reason));
             }
@@ -210,7 +210,7 @@ impl<'a> Printer<'a> {
     }
 
     /// Type, version, size and bytes of an unreadable record.
-    fn unknown(&self, batch: &Batch, raw: &RawRecord) -> Map<String, Value> {
+    fn unreadable_record_json(&self, batch: &Batch, raw: &RawRecord) -> Map<String, Value> {
         let value = raw.value.as_deref().unwrap_or_default();
         let (kind, version) = type_and_version(batch, raw);
         let mut object = Map::new();
@@ -239,7 +239,7 @@ impl<'a> Printer<'a> {
 
         if !self.args.json {
             let description = OneLine(&damage.description);
-            return writeln!(self.out, "{}: {description}", name(damage.kind));
+            return writeln!(self.out, "{}: {description}", damage_name(damage.kind));
         }
 
         let next = damage.next_batch.as_ref();
@@ -247,7 +247,7 @@ impl<'a> Printer<'a> {
             "file": self.file,
             "position": damage.position,
             "offset": damage.offset.0,
-            "damage": name(damage.kind),
+            "damage": damage_name(damage.kind),
             "bytesLeft": damage.bytes_left,
             "next": next.map(|(path, position, offset)| json!({
                 "file": path.display().to_string(),
@@ -277,7 +277,7 @@ fn sequence(header: &BatchHeader, offset: Offset) -> i32 {
 }
 
 /// The name of a kind of damage in the output.
-pub(super) const fn name(kind: DamageKind) -> &'static str {
+pub(super) const fn damage_name(kind: DamageKind) -> &'static str {
     match kind {
         DamageKind::TornTail => "torn",
         DamageKind::Rot => "rot",
@@ -307,9 +307,9 @@ fn type_and_version(batch: &Batch, raw: &RawRecord) -> (Option<u32>, Option<u32>
     (kind, kind.and_then(|_| next()))
 }
 
-/// Hides the same as Kafka's redactor: credentials, and the values of configurations that are
-/// passwords or unknown. A null is a deletion.
-fn mask(record: &Record, data: &mut Value) {
+/// Hides what Kafka's redactor hides: SCRAM credentials, and the values of configs that are
+/// passwords or unknown. A null value stays visible, because it means a deletion.
+fn redact_secrets(record: &Record, data: &mut Value) {
     let fields: &[&str] = match record {
         Record::UserScramCredential(_) => &["salt", "storedKey", "serverKey"],
         Record::Config(config) if is_secret_config(config.resource_type, &config.name) => {

@@ -7,7 +7,7 @@ use kraftd_core::records::Record;
 use kraftd_core::types::{Offset, Uuid, ids};
 
 use super::args::DumpArgs;
-use super::read::Read;
+use super::read::DecodedRecord;
 
 /// The conditions of `--offsets`, `--type` and `--topic`.
 #[derive(Debug)]
@@ -30,8 +30,8 @@ impl<'a> Selection<'a> {
     }
 
     /// Remembers the topic id if `read` is the record that creates the topic of `--topic`.
-    pub(super) fn note_topic_id(&mut self, read: &Read) {
-        if let Read::Metadata(record) = read
+    pub(super) fn note_topic_id(&mut self, read: &DecodedRecord) {
+        if let DecodedRecord::Metadata(record) = read
             && let Record::Topic(topic) = &record.record
             && self.args.topic.as_deref() == Some(&topic.name)
         {
@@ -39,8 +39,9 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Whether the record is selected. Unreadable records are, if their offset is.
-    pub(super) fn wants(&self, offset: Option<Offset>, read: &Read) -> bool {
+    /// Whether the record is selected. An unreadable record is selected if its offset is in the
+    /// range.
+    pub(super) fn wants(&self, offset: Option<Offset>, read: &DecodedRecord) -> bool {
         if let (Some(range), Some(offset)) = (self.args.offsets, offset)
             && !(range.first..=range.last).contains(&offset.0)
         {
@@ -48,9 +49,9 @@ impl<'a> Selection<'a> {
         }
 
         let name = match read {
-            Read::Metadata(record) => record.record.name(),
-            Read::Control(record) => record.name(),
-            Read::Unknown(_) => return true,
+            DecodedRecord::Metadata(record) => record.record.name(),
+            DecodedRecord::Control(record) => record.name(),
+            DecodedRecord::Unknown(_) => return true,
         };
         let types = &self.args.types;
         if !types.is_empty() && !types.iter().any(|wanted| wanted.includes(name)) {
@@ -59,7 +60,7 @@ impl<'a> Selection<'a> {
 
         match (&self.args.topic, read) {
             (None, _) => true,
-            (Some(topic), Read::Metadata(record)) => self.is_of_topic(topic, &record.record),
+            (Some(topic), DecodedRecord::Metadata(record)) => self.is_of_topic(topic, &record.record),
             (Some(_), _) => false,
         }
     }

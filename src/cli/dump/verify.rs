@@ -10,12 +10,12 @@ use kraftd_storage::StorageFault;
 use kraftd_storage::reader::{Damage, DamageKind, Item, MetadataFile, Source};
 use serde_json::json;
 
-use super::print::name;
-use super::read::{Read, decode};
+use super::print::damage_name;
+use super::read::{DecodedRecord, decode};
 
 /// Counters and findings of one file.
 #[derive(Debug, Default)]
-struct Verdict {
+struct FileReport {
     batches: u64,
     records: u64,
     findings: Vec<(&'static str, String)>,
@@ -26,7 +26,7 @@ struct Verdict {
 /// The maximum number of listed findings in a file. Further ones are only counted.
 const FINDINGS_MAX: usize = 100;
 
-impl Verdict {
+impl FileReport {
     fn add(&mut self, kind: &'static str, sentence: String) {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push((kind, sentence));
@@ -35,16 +35,16 @@ impl Verdict {
         }
     }
 
-    fn item(&mut self, file: &MetadataFile, item: Result<Item, StorageFault>) {
+    fn check_item(&mut self, file: &MetadataFile, item: Result<Item, StorageFault>) {
         match item {
-            Ok(Item::Batch { position, batch }) => self.batch(file, position, &batch),
+            Ok(Item::Batch { position, batch }) => self.check_batch(file, position, &batch),
             Ok(Item::Damage(damage)) if is_being_written(file, &damage) => {}
-            Ok(Item::Damage(damage)) => self.add(name(damage.kind), damage.description),
+            Ok(Item::Damage(damage)) => self.add(damage_name(damage.kind), damage.description),
             Err(fault) => self.add("io", fault.to_string()),
         }
     }
 
-    fn batch(&mut self, file: &MetadataFile, position: u64, batch: &Batch) {
+    fn check_batch(&mut self, file: &MetadataFile, position: u64, batch: &Batch) {
         self.batches += 1;
         let at = |what: &str| {
             format!(
@@ -60,7 +60,7 @@ impl Verdict {
                 Err(fault) => return self.add("batch", at(&fault.to_string())),
             };
             self.records += 1;
-            if let Read::Unknown(reason) = decode(batch, &record) {
+            if let DecodedRecord::Unknown(reason) = decode(batch, &record) {
                 let what = format!("record at offset {}: {reason}", record.offset);
                 self.add("record", at(&what));
             }
@@ -80,16 +80,16 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
     let mut is_intact = true;
     for source in sources {
         for file in source.bootstrap.iter().chain(&source.checkpoints) {
-            let mut verdict = Verdict::default();
+            let mut verdict = FileReport::default();
             for item in source.walk(file) {
-                verdict.item(file, item);
+                verdict.check_item(file, item);
             }
             is_intact &= print(&file.path, &verdict, json, out)?;
         }
 
         // The segments are read as one log, to find gaps between them.
         let segments = &source.segments;
-        let mut verdicts = Vec::from_iter(segments.iter().map(|_| Verdict::default()));
+        let mut verdicts = Vec::from_iter(segments.iter().map(|_| FileReport::default()));
         let mut at = 0;
         for item in source.walk_log() {
             let path = match &item {
@@ -100,7 +100,7 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
             let distance = segments[at..].iter().position(|file| file.path == *path);
             at += distance.unwrap_or(0);
             match item {
-                Ok((file, item)) => verdicts[at].item(file, Ok(item)),
+                Ok((file, item)) => verdicts[at].check_item(file, Ok(item)),
                 Err(fault) => verdicts[at].add("io", fault.to_string()),
             }
         }
@@ -112,7 +112,7 @@ pub(super) fn verify(sources: &[Source], json: bool, out: &mut dyn Write) -> io:
     Ok(is_intact)
 }
 
-fn print(path: &Path, verdict: &Verdict, json: bool, out: &mut dyn Write) -> io::Result<bool> {
+fn print(path: &Path, verdict: &FileReport, json: bool, out: &mut dyn Write) -> io::Result<bool> {
     let is_intact = verdict.findings.is_empty();
     let findings = verdict.findings.iter();
     if json {

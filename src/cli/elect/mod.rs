@@ -19,7 +19,7 @@ use kraftd_diagnosis::elect::{
 use kraftd_diagnosis::{ClusterFacts, Counts, MinIsrDefaults, PartitionName, Scope, Subject};
 use kraftd_network::client::peer::{Changes, Connection};
 
-use self::saved::Saved;
+use self::saved::RestoreFile;
 use super::addresses::FetchArgs;
 use super::network::with_client;
 use super::past::Past;
@@ -54,8 +54,8 @@ kraftd elect --json: one object
 
 /// The timeout of a query if `request.timeout.ms` is not set. Brokers are busy after an outage.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout of a write. It is longer than the one in the request, within which a controller may
-/// compare the logs itself.
+/// The timeout of an election or reassignment request. It is longer than the timeout inside the
+/// request, within which a controller may compare the replicas' logs itself.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Arguments of `elect`.
@@ -107,18 +107,19 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     let _lock = args.execute.then(|| saved::lock(&path)).transpose()?;
 
     let remote = Remote::new(&args.fetch);
-    let mut past = load(&remote, true)?;
+    let mut past = load_active_metadata(&remote, true)?;
     let facts = remote.controller_facts()?;
     let cluster_id = past.cluster.clone();
     let cluster_id = cluster_id.context("the id of the cluster is unknown")?;
-    let mut cluster = Cluster {
+    let mut cluster = ClusterAdmin {
         remote: &remote,
         leader: facts.controllers().leader_address().cloned(),
-        saved: Saved::new(path, cluster_id.clone()),
+        saved: RestoreFile::new(path, cluster_id.clone()),
         file: &file,
     };
 
-    // The file exists as long as a replica list has a temporary order.
+    // The restore file exists as long as a replica list has a temporary order. After a failure,
+    // tell the user how to restore the original order.
     let unfinished = |failure: Failure| {
         if !args.file.exists() {
             return failure;
@@ -135,12 +136,12 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     if args.execute && !earlier.is_empty() {
         let now = cluster.read()?;
         elect::restore(&mut cluster, &now, earlier, &mut restored).map_err(unfinished)?;
-        past = load(&remote, true)?;
+        past = load_active_metadata(&remote, true)?;
     } else {
         restored.pending_reorders = earlier;
     }
 
-    let mut elections = compare(args, &remote, &past, &cluster_id, &facts)?;
+    let mut elections = plan_elections(args, &remote, &past, &cluster_id, &facts)?;
     if args.execute {
         elect::execute(&mut cluster, &past.image, &mut elections, &mut restored)
             .map_err(unfinished)?;
@@ -165,11 +166,11 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
         out.out.into()
     };
     let code = if found.is_done() { 0 } else { 2 };
-    Ok(report::print_found(code, text))
+    Ok(report::print_result(code, text))
 }
 
 /// Loads the metadata from the active controller, because that of a broker can be outdated.
-fn load(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
+fn load_active_metadata(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
     let past = remote::load(&remote.open(None, wants_history)?, wants_history)?;
     if past.lacks_records {
         bail!(
@@ -180,7 +181,7 @@ fn load(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
 }
 
 /// Asks the replicas of the selected leaderless partitions for their logs, and plans the elections.
-fn compare(
+fn plan_elections(
     args: &ElectArgs,
     remote: &Remote,
     past: &Past,
@@ -252,15 +253,15 @@ fn compare(
 }
 
 /// Carries out the reads and writes that the elections need.
-struct Cluster<'a> {
+struct ClusterAdmin<'a> {
     remote: &'a Remote,
     leader: Option<HostPort>,
-    saved: Saved,
+    saved: RestoreFile,
     /// The value of `--file`.
     file: &'a str,
 }
 
-impl Cluster<'_> {
+impl ClusterAdmin<'_> {
     /// Sends a request to the active controller, and returns its error for each partition.
     fn write(
         &self,
@@ -297,9 +298,9 @@ impl Cluster<'_> {
     }
 }
 
-impl Admin for Cluster<'_> {
+impl Admin for ClusterAdmin<'_> {
     fn read(&mut self) -> Result<Image, Failure> {
-        Ok(load(self.remote, false).map_err(report::as_failure)?.image)
+        Ok(load_active_metadata(self.remote, false).map_err(report::as_failure)?.image)
     }
 
     fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {

@@ -16,7 +16,7 @@ const VERSION: u64 = 1;
 /// The maximum size of the file, which is more than a million replica lists take.
 const FILE_BYTES_MAX: u64 = 1 << 29;
 
-pub(crate) struct Saved {
+pub(crate) struct RestoreFile {
     path: PathBuf,
     cluster_id: String,
 }
@@ -36,7 +36,7 @@ pub(crate) fn lock(path: &Path) -> anyhow::Result<File> {
     }
 }
 
-impl Saved {
+impl RestoreFile {
     pub(crate) const fn new(path: PathBuf, cluster_id: String) -> Self {
         Self { path, cluster_id }
     }
@@ -50,7 +50,7 @@ impl Saved {
         let all: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         let lists = all["partitions"]
             .as_array()
-            .and_then(|entries| entries.iter().map(parse).collect());
+            .and_then(|entries| entries.iter().map(parse_reorder).collect());
 
         let why = match (all["clusterId"].as_str(), lists) {
             _ if all["format"] != FORMAT => {
@@ -67,7 +67,7 @@ impl Saved {
         )
     }
 
-    /// Saves the replica lists. Without any, no file remains.
+    /// Saves the replica lists. If there are none, it deletes the file.
     pub(crate) fn write(&self, lists: &[Reorder]) -> anyhow::Result<()> {
         if lists.is_empty() {
             if atomic::is_file(&self.path)? {
@@ -99,7 +99,7 @@ impl Saved {
     }
 }
 
-fn parse(entry: &Value) -> Option<Reorder> {
+fn parse_reorder(entry: &Value) -> Option<Reorder> {
     let number = |value: &Value| i32::try_from(value.as_u64()?).ok();
     let ids =
         |key: &str| -> Option<Vec<i32>> { entry[key].as_array()?.iter().map(number).collect() };
@@ -114,7 +114,8 @@ fn parse(entry: &Value) -> Option<Reorder> {
         removing_replicas: ids("removing")?,
     };
 
-    // A damaged entry must not move replicas.
+    // Both orders must have the same brokers, so that restoring a damaged entry cannot move
+    // replicas.
     let mut both = [list.original_order.clone(), list.temporary_order.clone()];
     both.iter_mut().for_each(|order| order.sort_unstable());
     (both[0] == both[1]).then_some(list)
@@ -131,7 +132,7 @@ mod tests {
             std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(sample)).unwrap();
         let (all, dir) = (text.parse::<Value>().unwrap(), tempfile::tempdir().unwrap());
         let id = all["clusterId"].as_str().unwrap();
-        let saved = Saved::new(dir.path().join("file"), id.to_owned());
+        let saved = RestoreFile::new(dir.path().join("file"), id.to_owned());
         let read = |text: &str| {
             std::fs::write(&saved.path, text).unwrap();
             saved.read()

@@ -13,9 +13,10 @@ use regex::Regex;
 
 use crate::runtime::{Client, ClientConfig, ClientOptions};
 
-/// The kind of node that a file is for.
+/// Whether a client config of a profile is for controllers or for brokers, with the names that
+/// depend on that.
 #[derive(Clone, Copy)]
-pub(super) struct Role {
+pub(super) struct ProfileFileKind {
     pub(super) file: &'static str,
     pub(super) key: &'static str,
     /// The flag that gives the value of `key` to `profile save`.
@@ -23,13 +24,13 @@ pub(super) struct Role {
     pub(super) peers: PeerKind,
 }
 
-pub(super) const CONTROLLERS: Role = Role {
+pub(super) const CONTROLLERS: ProfileFileKind = ProfileFileKind {
     file: "controllers.properties",
     key: "bootstrap.controllers",
     flag: "--bootstrap-controller",
     peers: PeerKind::Controllers,
 };
-pub(super) const BROKERS: Role = Role {
+pub(super) const BROKERS: ProfileFileKind = ProfileFileKind {
     file: "brokers.properties",
     key: "bootstrap.servers",
     flag: "--bootstrap-server",
@@ -37,7 +38,7 @@ pub(super) const BROKERS: Role = Role {
 };
 
 /// A checked file of a profile.
-pub(in crate::cli) struct Side {
+pub(in crate::cli) struct ProfileFile {
     pub(in crate::cli) file: PathBuf,
     pub(in crate::cli) servers: Option<String>,
     /// The value for `--ignore`.
@@ -45,7 +46,7 @@ pub(in crate::cli) struct Side {
 }
 
 /// The properties that a client has and a broker has not.
-const CLIENT_KEYS: [&str; 6] = [
+const CLIENT_ONLY_CONFIGS: [&str; 6] = [
     CONTROLLERS.key,
     BROKERS.key,
     "security.protocol",
@@ -53,10 +54,10 @@ const CLIENT_KEYS: [&str; 6] = [
     "acks",
     "retries",
 ];
-/// An unknown property with one of these prefixes is a mistake. Others can be of producers or
-/// consumers.
+/// An unknown property with one of these prefixes is an error. Other unknown properties can be
+/// producer or consumer configs.
 const CHECKED_PREFIXES: [&str; 4] = ["bootstrap.", "sasl.", "security.", "ssl."];
-const COMMON_KEYS: [&str; 7] = [
+const COMMON_CONFIGS: [&str; 7] = [
     acceptance::IGNORE_CONFIG,
     "default.api.timeout.ms",
     "request.timeout.ms",
@@ -66,15 +67,15 @@ const COMMON_KEYS: [&str; 7] = [
     "ssl.keystore.type",
 ];
 
-const NO_PROPERTY: &str = "this line is not a property; write it as name=value, or if it continues \
-    a value, end the previous line with \\";
+const NOT_A_PROPERTY: &str = "this line is not a property; write it as name=value, or if it \
+    continues a value, end the previous line with \\";
 
 /// Matches a value that has a further property after it.
-static JOINED: LazyLock<Regex> =
+static JOINED_PROPERTIES: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(ssl|sasl)\.[\w.]+\s*=|\s[\w.]+\s*=").expect("a valid pattern"));
 
 /// The suffixes of the properties whose values `show` prints. Any other one may hold a secret.
-const PUBLIC_SUFFIXES: [&str; 10] = [
+const NON_SECRET_SUFFIXES: [&str; 10] = [
     CONTROLLERS.key,
     BROKERS.key,
     acceptance::IGNORE_CONFIG,
@@ -87,13 +88,13 @@ const PUBLIC_SUFFIXES: [&str; 10] = [
     ".type",
 ];
 
-pub(super) fn is_public(key: &str) -> bool {
-    PUBLIC_SUFFIXES.iter().any(|end| key.ends_with(end))
+pub(super) fn is_safe_to_show(key: &str) -> bool {
+    NON_SECRET_SUFFIXES.iter().any(|end| key.ends_with(end))
 }
 
 /// What is wrong in a file of a profile.
 #[derive(Debug)]
-struct Mistake {
+struct ConfigError {
     /// The line number; `None` for a property that is missing.
     line: Option<usize>,
     message: String,
@@ -103,7 +104,7 @@ struct Mistake {
 #[derive(Debug)]
 struct InvalidProfile {
     file: PathBuf,
-    mistakes: Vec<Mistake>,
+    mistakes: Vec<ConfigError>,
 }
 
 impl fmt::Display for InvalidProfile {
@@ -112,7 +113,7 @@ impl fmt::Display for InvalidProfile {
         let lines = self
             .mistakes
             .iter()
-            .map(|Mistake { line, message }| match line {
+            .map(|ConfigError { line, message }| match line {
                 Some(line) => format!("{file}, line {line}: {message}"),
                 None => format!("{file}: {message}"),
             });
@@ -122,7 +123,7 @@ impl fmt::Display for InvalidProfile {
 
 impl std::error::Error for InvalidProfile {}
 
-impl Mistake {
+impl ConfigError {
     fn of(finding: &Finding) -> Self {
         let line = match finding.origin.as_deref() {
             Some(PropertyOrigin::File { line, .. }) => *line,
@@ -135,7 +136,7 @@ impl Mistake {
 
 /// Reads and checks `file`. Errors call it `name`: the draft of a profile has the same lines as the
 /// file from which it was copied.
-pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Side> {
+pub(super) fn read(file: PathBuf, name: &Path, role: ProfileFileKind) -> anyhow::Result<ProfileFile> {
     let refuse = |mistakes| InvalidProfile {
         file: name.to_path_buf(),
         mistakes,
@@ -143,9 +144,9 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
     let lines = kraftd_config::read_lines(&file).map_err(|error| error.named(name))?;
     // Report only the first mistake: the lines after it can be the rest of a broken secret.
     let first = lines.iter().find_map(|line| {
-        let message = mistake(line, role)?;
+        let message = property_error(line, role)?;
         let line = Some(line.number);
-        Some(Mistake { line, message })
+        Some(ConfigError { line, message })
     });
     if let Some(first) = first {
         return Err(refuse(vec![first]).into());
@@ -154,14 +155,15 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
     let servers = kraftd_config::read_texts(Some(&file), &[]).ok();
     let servers = servers.and_then(|(mut texts, _)| texts.remove(role.key));
     let servers = servers.map(|text| text.trim().to_owned());
-    try_client(&file, &lines, role, servers.as_deref()).map_err(|error| {
+    check_client_loads(&file, &lines, role, servers.as_deref()).map_err(|error| {
         refuse(match error {
             ClientConfigError::Invalid(InvalidConfig(findings)) => {
                 let refusals = findings.iter().filter(|finding| finding.refuses());
-                refusals.map(Mistake::of).collect()
+                refusals.map(ConfigError::of).collect()
             }
-            // The only other cause is an empty list of addresses.
-            _ => vec![Mistake {
+            // The only other error that reading the client config can have here is an empty list of
+            // addresses.
+            _ => vec![ConfigError {
                 line: (lines.iter().rfind(|line| line.key == role.key)).map(|line| line.number),
                 message: format!(
                     "{} has no address; write it as host:port,host:port",
@@ -177,7 +179,7 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
     let ignore = rules
         .map(|line| line.value)
         .reduce(|first, next| format!("{first},{next}"));
-    Ok(Side {
+    Ok(ProfileFile {
         file,
         servers,
         ignore,
@@ -185,10 +187,10 @@ pub(super) fn read(file: PathBuf, name: &Path, role: Role) -> anyhow::Result<Sid
 }
 
 /// Checks that a client can be built from the file. Does not connect.
-fn try_client(
+fn check_client_loads(
     file: &Path,
     lines: &[Line],
-    role: Role,
+    role: ProfileFileKind,
     servers: Option<&str>,
 ) -> Result<(), ClientConfigError> {
     let config = ClientConfig::read(&ClientOptions {
@@ -202,7 +204,8 @@ fn try_client(
         ..ClientOptions::default()
     })?;
 
-    // The check of a keytab needs variables that only a command sets.
+    // With Kerberos, check only the properties: loading the keytab needs environment variables that
+    // are set only when a command connects.
     let uses_kerberos = |line: &Line| line.value.contains("Krb5LoginModule");
     if lines.iter().any(uses_kerberos) {
         return config.check(Vec::new()).map(drop);
@@ -211,22 +214,22 @@ fn try_client(
 }
 
 /// What is wrong with one property of the file for `role`.
-fn mistake(line: &Line, role: Role) -> Option<String> {
+fn property_error(line: &Line, role: ProfileFileKind) -> Option<String> {
     let key = line.key.as_str();
     let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-    let is_known = CLIENT_KEYS.contains(&key)
-        || COMMON_KEYS.contains(&key)
+    let is_known = CLIENT_ONLY_CONFIGS.contains(&key)
+        || COMMON_CONFIGS.contains(&key)
         || keys::find_prefixed(key).is_some();
     let is_key = key.contains('.') && key.chars().all(is_letter);
-    let mut usual = CLIENT_KEYS.iter().chain(&COMMON_KEYS);
+    let mut usual = CLIENT_ONLY_CONFIGS.iter().chain(&COMMON_CONFIGS);
     let near = usual.find(|name| name.contains('.') && edit_distance(name, key, 3).is_some());
     let path = line.value.trim();
     let is_path = key.ends_with("store.location");
 
     let message = match near {
         // A line without a valid property name can be a part of a password or of a private key.
-        _ if !is_known && !is_key => NO_PROPERTY.to_owned(),
-        _ if is_public(key) && JOINED.is_match(&line.value) => {
+        _ if !is_known && !is_key => NOT_A_PROPERTY.to_owned(),
+        _ if is_safe_to_show(key) && JOINED_PROPERTIES.is_match(&line.value) => {
             format!(
                 "the value of {key} contains another property; put each property on its own line, \
                  without \\ at the end"
@@ -267,6 +270,6 @@ fn mistake(line: &Line, role: Role) -> Option<String> {
     Some(if line.has_public_name {
         message
     } else {
-        NO_PROPERTY.to_owned()
+        NOT_A_PROPERTY.to_owned()
     })
 }

@@ -11,13 +11,13 @@ use clap::{ArgGroup, Args, Subcommand};
 use kraftd_config::PropertyOrigin;
 use kraftd_config::client::BootstrapAddresses;
 
-use super::check::{BROKERS, CONTROLLERS, Role};
-use super::{CURRENT, Profiles, renewal};
+use super::check::{BROKERS, CONTROLLERS, ProfileFileKind};
+use super::{CURRENT_PROFILE_FILE, Profiles, renewal};
 use crate::cli::ignore::IgnoreArgs;
 use crate::cli::{path, report};
 use crate::inspection::tree::text::one_line;
 
-const VARIABLES: [&str; 5] = [
+const OVERRIDING_VARIABLES: [&str; 5] = [
     "KRAFTD_PROFILE",
     "KRAFTD_BOOTSTRAP_CONTROLLER",
     "KRAFTD_BOOTSTRAP_SERVER",
@@ -78,7 +78,7 @@ struct SaveArgs {
 
 pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
     let profiles = Profiles::locate(|name| std::env::var_os(name));
-    for name in VARIABLES {
+    for name in OVERRIDING_VARIABLES {
         if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
             report::note(&format!(
                 "{name} overrides the current profile until you unset that environment variable"
@@ -91,9 +91,9 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
         Some(Action::Show { name }) => return show(&profiles, name.clone()),
         Some(Action::Delete { name }) => return delete(&profiles, name),
         Some(Action::Save(args)) => {
-            let old = profiles.rules(&args.name);
+            let old = profiles.ignore_rules(&args.name);
             save(&profiles, args)?;
-            for rule in old.difference(&profiles.rules(&args.name)) {
+            for rule in old.difference(&profiles.ignore_rules(&args.name)) {
                 report::note(&format!(
                     "the profile no longer ignores {rule}; to keep ignoring those findings, repeat \
                      the command with --ignore '{rule}'"
@@ -104,7 +104,7 @@ pub(in crate::cli) fn run(args: &ProfileArgs) -> anyhow::Result<ExitCode> {
         Some(Action::Use { name }) => profiles.read(name).map(|_| name)?,
     };
 
-    let file = profiles.folder()?.join(CURRENT);
+    let file = profiles.folder()?.join(CURRENT_PROFILE_FILE);
     let dir = profiles.path(name)?;
     let written = crate::cli::new_file::replace(&file, format!("{name}\n").as_bytes());
     written.with_context(|| cannot_write(&file))?;
@@ -162,7 +162,7 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
                 text += &format!("# line {number} is hidden: it may contain a secret\n");
                 continue;
             }
-            let is_public = super::check::is_public(&line.key) && line.joins.is_empty();
+            let is_public = super::check::is_safe_to_show(&line.key) && line.joins.is_empty();
             let value = if is_public { &line.value } else { "[hidden]" };
             text += &(one_line(&format!("{}={value}", line.key)) + "\n");
         }
@@ -172,7 +172,7 @@ fn show(profiles: &Profiles, name: Option<String>) -> anyhow::Result<ExitCode> {
 
 /// Deletes a profile. Deletes nothing if its folder has other files, such as a keystore.
 fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
-    let dir = profiles.existing(name)?;
+    let dir = profiles.existing_dir(name)?;
     let cannot = || format!("cannot delete {}", dir.display());
     let mut files = fs::read_dir(&dir).with_context(cannot)?.flatten();
     let own_names = [CONTROLLERS.file, BROKERS.file];
@@ -186,7 +186,7 @@ fn delete(profiles: &Profiles, name: &str) -> anyhow::Result<ExitCode> {
 
     fs::remove_dir_all(&dir).with_context(cannot)?;
     if profiles.current().as_deref() == Some(name) {
-        fs::remove_file(profiles.folder()?.join(CURRENT)).with_context(cannot)?;
+        fs::remove_file(profiles.folder()?.join(CURRENT_PROFILE_FILE)).with_context(cannot)?;
     }
     let line = format!("Deleted the profile {name}\n");
     Ok(report::print_text(0, &line))
@@ -221,11 +221,11 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
     let mut ignore = args.ignore.line().map(|line| line + "\n");
     for (role, _, source, servers) in sides.iter().filter(|(_, is_wanted, ..)| *is_wanted) {
         let file = draft.path().join(role.file);
-        let mut bytes = content(*role, *source, servers.as_deref())?;
+        let mut bytes = file_content(*role, *source, servers.as_deref())?;
         bytes.extend(ignore.take().unwrap_or_default().bytes());
         bytes.extend(
             source
-                .and_then(renewal::comment)
+                .and_then(renewal::origin_comment)
                 .unwrap_or_default()
                 .bytes(),
         );
@@ -256,12 +256,13 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
 
 /// The content of one file of a profile. The lines of `source` keep their numbers. Kafka's tools
 /// refuse both kinds of bootstrap address at once.
-fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> anyhow::Result<Vec<u8>> {
+fn file_content(role: ProfileFileKind, source: Option<&Path>, servers: Option<&str>) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if let Some(source) = source {
         let is_address = |key: &str| [CONTROLLERS.key, BROKERS.key].contains(&key);
         bytes = kraftd_config::without_keys(source, is_address)?;
-        // An empty line ends a value whose last line has a backslash.
+        // Add an empty line, so that a backslash at the end of the copied file cannot join the next
+        // property to its last value.
         bytes.extend(b"\n\n");
     }
 
@@ -272,8 +273,8 @@ fn content(role: Role, source: Option<&Path>, servers: Option<&str>) -> anyhow::
             bail!("write the addresses as HOST:PORT,HOST:PORT");
         }
 
-        // In the draft, an invalid address would seem to be a line of `source`. But only the draft
-        // can resolve the variable of a config provider.
+        // Check the addresses now, because a later error would blame a line of `source`. Addresses
+        // with a config provider's variable can be checked only in the written file.
         if !servers.contains("${") {
             let addresses = BootstrapAddresses {
                 text: servers,

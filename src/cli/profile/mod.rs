@@ -13,21 +13,21 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use kraftd_core::types::quote;
 
-pub(super) use self::check::Side;
-use self::check::{BROKERS, CONTROLLERS, Role};
+pub(super) use self::check::ProfileFile;
+use self::check::{BROKERS, CONTROLLERS, ProfileFileKind};
 
 pub(super) const FOLDER_VARIABLE: &str = "KRAFTD_PROFILES";
 /// The file with the name of the current profile.
-const CURRENT: &str = "current";
+const CURRENT_PROFILE_FILE: &str = "current";
 
 pub(super) struct Profile {
-    pub(super) controllers: Option<Side>,
-    pub(super) brokers: Option<Side>,
+    pub(super) controllers: Option<ProfileFile>,
+    pub(super) brokers: Option<ProfileFile>,
 }
 
 impl Profile {
     fn read(dir: &Path) -> anyhow::Result<Self> {
-        let side = |role: Role| {
+        let side = |role: ProfileFileKind| {
             let file = dir.join(role.file);
             let exists = file.symlink_metadata().is_ok();
             let read = || check::read(file.clone(), &file, role);
@@ -84,7 +84,7 @@ impl Profiles {
         let is_valid = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
         if name.is_empty()
             || name.starts_with(['.', '-'])
-            || name == CURRENT
+            || name == CURRENT_PROFILE_FILE
             || !name.chars().all(is_valid)
         {
             bail!(
@@ -104,18 +104,18 @@ impl Profiles {
     }
 
     pub(super) fn current(&self) -> Option<String> {
-        let text = fs::read_to_string(self.0.as_ref()?.join(CURRENT)).ok()?;
+        let text = fs::read_to_string(self.0.as_ref()?.join(CURRENT_PROFILE_FILE)).ok()?;
         let (text, _) = encoding_rs::UTF_8.decode_with_bom_removal(text.as_bytes());
         let name = text.trim();
         (!name.is_empty()).then(|| name.to_owned())
     }
 
     pub(super) fn read(&self, name: &str) -> anyhow::Result<Profile> {
-        Profile::read(&self.existing(name)?)
+        Profile::read(&self.existing_dir(name)?)
     }
 
     /// The `--ignore` rules of the profile `name`; empty if the profile is missing or invalid.
-    fn rules(&self, name: &str) -> BTreeSet<String> {
+    fn ignore_rules(&self, name: &str) -> BTreeSet<String> {
         let profile = self.read(name).into_iter();
         let sides = profile.flat_map(|profile| [profile.controllers, profile.brokers]);
         let all = Vec::from_iter(sides.filter_map(|side| side?.ignore)).join(",");
@@ -125,7 +125,7 @@ impl Profiles {
             .collect()
     }
 
-    fn existing(&self, name: &str) -> anyhow::Result<PathBuf> {
+    fn existing_dir(&self, name: &str) -> anyhow::Result<PathBuf> {
         let dir = self.path(name)?;
         if !dir.is_dir() {
             let folder = self.folder()?.display();

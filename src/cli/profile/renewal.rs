@@ -8,23 +8,23 @@ use std::path::Path;
 use kraftd_core::types::shell::{CommandLine, word};
 
 use super::check::{BROKERS, CONTROLLERS};
-use super::{FOLDER_VARIABLE, Profiles, Side};
+use super::{FOLDER_VARIABLE, Profiles, ProfileFile};
 
-const COMMENT: &str = "# Copied from ";
+const ORIGIN_COMMENT_PREFIX: &str = "# Copied from ";
 /// Paths that mean another file in each process.
-const PER_PROCESS: [&str; 3] = ["/dev/stdin", "/dev/fd", "/proc"];
+const PER_PROCESS_PATHS: [&str; 3] = ["/dev/stdin", "/dev/fd", "/proc"];
 
 /// The comment for a copy of `original`; `None` if a later command could not read that file again.
-pub(super) fn comment(original: &Path) -> Option<String> {
+pub(super) fn origin_comment(original: &Path) -> Option<String> {
     // Symbolic links stay unresolved, because a rotation may point them to a new file.
     let path = std::path::absolute(original).ok()?;
-    if !path.is_file() || PER_PROCESS.iter().any(|start| path.starts_with(start)) {
+    if !path.is_file() || PER_PROCESS_PATHS.iter().any(|start| path.starts_with(start)) {
         return None;
     }
 
     // As a JSON string, a path with a line break cannot become a property.
     let quoted = serde_json::to_string(path.to_str()?).ok()?;
-    Some(format!("{COMMENT}{quoted}\n"))
+    Some(format!("{ORIGIN_COMMENT_PREFIX}{quoted}\n"))
 }
 
 /// The path in the last comment of `copy`. The profiles of 0.9.0 have none.
@@ -32,23 +32,23 @@ fn recorded_original(copy: &Path) -> Option<String> {
     let bytes = std::fs::read(copy).ok()?;
     let text = String::from_utf8_lossy(&bytes);
     let mut lines = text.lines().rev();
-    serde_json::from_str(lines.find_map(|line| line.strip_prefix(COMMENT))?).ok()
+    serde_json::from_str(lines.find_map(|line| line.strip_prefix(ORIGIN_COMMENT_PREFIX))?).ok()
 }
 
 /// The file from which `side` was copied, if it still exists.
-fn original(side: &Side) -> Option<String> {
+fn existing_original(side: &ProfileFile) -> Option<String> {
     let path = recorded_original(&side.file)?;
     (Path::new(&path).is_file() && side.file != Path::new(&path)).then_some(path)
 }
 
 /// Says how to replace the `rejected` files of the profile `name`, and keep the rest of it.
-pub(in crate::cli) fn advice(name: &str, rejected: &[&Path]) -> Option<String> {
+pub(in crate::cli) fn save_again_advice(name: &str, rejected: &[&Path]) -> Option<String> {
     let profiles = Profiles::locate(|variable| std::env::var_os(variable));
     let profile = profiles.read(name).ok()?;
 
     let mut steps = Vec::new();
-    let mut file_for = |side: &Side, placeholder: &str| {
-        let original = original(side);
+    let mut file_for = |side: &ProfileFile, placeholder: &str| {
+        let original = existing_original(side);
         if !rejected.contains(&side.file.as_path()) {
             return original.unwrap_or_else(|| side.file.to_string_lossy().into_owned());
         }
@@ -79,11 +79,12 @@ pub(in crate::cli) fn advice(name: &str, rejected: &[&Path]) -> Option<String> {
         .option_if("--command-config", command_config.as_deref())
         .option_if(BROKERS.flag, broker_addresses)
         .option_if("--broker-config", broker_config.as_deref());
-    for rule in profiles.rules(name) {
+    for rule in profiles.ignore_rules(name) {
         save = save.option("--ignore", rule);
     }
 
-    // The message of a cron job is read in a shell that may lack the job's variables.
+    // Repeat `KRAFTD_PROFILES` in the suggested command: the user may run it in a shell that lacks
+    // the variables of the cron job that has failed.
     let folder = std::env::var(FOLDER_VARIABLE).unwrap_or_default();
     let variable = if folder.is_empty() {
         String::new()
@@ -119,11 +120,11 @@ mod tests {
     fn any_path_stays_in_its_comment() {
         let dir = tempfile::tempdir().unwrap();
         let original = dir.path().join("a \"b\"\nclient.id=ü\\");
-        assert_eq!(comment(&original), None);
+        assert_eq!(origin_comment(&original), None);
 
         std::fs::write(&original, "").unwrap();
         let copy = dir.path().join("copy");
-        std::fs::write(&copy, comment(&original).unwrap()).unwrap();
+        std::fs::write(&copy, origin_comment(&original).unwrap()).unwrap();
         assert_eq!(recorded_original(&copy).as_deref(), original.to_str());
         assert!(kraftd_config::read_lines(&copy).unwrap().is_empty());
     }

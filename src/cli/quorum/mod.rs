@@ -18,15 +18,15 @@ use kraftd_diagnosis::{Check, Finding};
 use super::addresses::{FetchArgs, RemoteArgs};
 use super::collect::{BrokerSession, is_client_rejected, now};
 use super::network::Network;
-use super::remote::{Remote, survey};
+use super::remote::{Remote, query_controllers};
 use super::streams::STDOUT;
 use super::terminal::Text;
-use super::wait::{self, Outcome, TimeLimit};
+use super::wait::{self, AttemptResult, TimeLimit};
 use super::{report, timeout};
 use crate::runtime::Client;
 
 /// The pause between two reports of `--watch`.
-const WATCH_PAUSE: Duration = Duration::from_secs(1);
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 const CLEAR_SCREEN: &[u8] = b"\x1b[H\x1b[2J";
 
@@ -73,14 +73,14 @@ pub(super) fn run(args: &QuorumArgs) -> anyhow::Result<ExitCode> {
     }
 
     let attempt = |remote: &mut Remote| {
-        let (_, answers) = Route::open(args, remote)?;
-        Ok(judge(args, remote, &answers))
+        let (_, answers) = QueryRoute::open(args, remote)?;
+        Ok(build_report(args, remote, &answers))
     };
     wait::until_success(args.wait, new_remote, attempt)
 }
 
 /// How the command gets the views of the controllers.
-enum Route {
+enum QueryRoute {
     Direct {
         client: Box<Client>,
         network: Network,
@@ -88,12 +88,12 @@ enum Route {
     /// A broker forwards the request to the leader.
     Forwarded {
         session: Box<BrokerSession>,
-        /// Stands in for a report that the broker does not return.
+        /// The answer that is shown if the broker returns no DescribeQuorum result.
         no_report: Box<Answer>,
     },
 }
 
-impl Route {
+impl QueryRoute {
     /// Chooses the route and connects. Also returns the first answers.
     fn open(args: &QuorumArgs, remote: &Remote) -> Result<(Self, Vec<Answer>), Failure> {
         let start = now();
@@ -108,7 +108,7 @@ impl Route {
         let network = Network::new()?;
         let direct = remote.client(&[]).and_then(|mut client| {
             network.start(&mut client, args.timeout)?;
-            Ok((network.block_on(survey(&client, &[])), client))
+            Ok((network.block_on(query_controllers(&client, &[])), client))
         });
 
         // Without the leader's own report, a broker may be able to forward it. But that report
@@ -143,14 +143,14 @@ impl Route {
         Ok((Self::Direct { client, network }, first))
     }
 
-    /// Waits for [`WATCH_PAUSE`] and returns the next answers. The runtime renews the credentials
-    /// meanwhile.
+    /// Waits for [`WATCH_INTERVAL`] and returns the next answers. The runtime renews the
+    /// credentials meanwhile.
     fn next(&mut self, known: &[ControllerTarget]) -> Vec<Answer> {
-        let pause = async { tokio::time::sleep(WATCH_PAUSE).await };
+        let pause = async { tokio::time::sleep(WATCH_INTERVAL).await };
         match self {
             Self::Direct { client, network } => {
                 network.block_on(pause);
-                network.block_on(survey(client, known))
+                network.block_on(query_controllers(client, known))
             }
             Self::Forwarded { session, no_report } => {
                 session.network.block_on(pause);
@@ -161,7 +161,7 @@ impl Route {
 }
 
 /// Compares the controllers' answers, and formats the report.
-fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
+fn build_report(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> AttemptResult {
     let quorum = Quorum::new(answers);
     let findings = compare_controllers(&quorum, None);
 
@@ -179,7 +179,7 @@ fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
     let is_denied = findings.iter().any(|found| found.check == Check::Denied);
     // A broker that is down now may later forward the request that the controllers refuse.
     let may_forward = remote.broker_failure().is_some() && !remote.names_controllers();
-    Outcome {
+    AttemptResult {
         code: exit_code(&quorum, &findings),
         output: text.into_bytes(),
         reason: reasons.join(" "),
@@ -190,10 +190,10 @@ fn judge(args: &QuorumArgs, remote: &Remote, answers: &[Answer]) -> Outcome {
 /// Prints a report after each pause, until stdout is closed.
 fn watch(args: &QuorumArgs, remote: &Remote) -> anyhow::Result<ExitCode> {
     let clears = !args.json && STDOUT.is_terminal;
-    let (mut route, mut answers) = Route::open(args, remote)?;
+    let (mut route, mut answers) = QueryRoute::open(args, remote)?;
     let mut known = Vec::new();
     loop {
-        let outcome = judge(args, remote, &answers);
+        let outcome = build_report(args, remote, &answers);
         let mut is_printed = false;
         let code = report::print(|out| {
             out.write_all(if clears { CLEAR_SCREEN } else { b"" })?;

@@ -50,8 +50,8 @@ pub(super) fn json(
     now: i64,
 ) -> Value {
     let members = quorum.members.iter();
-    let controllers = members.map(|member| controller(quorum, member));
-    let observers = quorum.observers.iter().map(|node| observer(quorum, node));
+    let controllers = members.map(|member| controller_json(quorum, member));
+    let observers = quorum.observers.iter().map(|node| observer_json(quorum, node));
     let findings = findings.iter().map(|finding| {
         json!({
             "check": finding.check.name(),
@@ -72,12 +72,12 @@ pub(super) fn json(
         "controllers": Value::from_iter(controllers),
         "observers": Value::from_iter(observers),
         "findings": Value::from_iter(findings),
-        "denied": denied(quorum),
+        "denied": denied_operations(quorum),
         "isOutside": quorum.is_outside_network,
     })
 }
 
-fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
+fn controller_json<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
     let view = member.view;
     let progress = member.progress;
     let role = quorum.role(member);
@@ -106,7 +106,7 @@ fn controller<'a>(quorum: &Quorum<'a>, member: &Controller<'a>) -> Value {
 
 /// One observer as JSON. A Java leader does not report what kind of node fetches, so the kind is
 /// then inferred from the id.
-fn observer(quorum: &Quorum<'_>, progress: &MetadataReplica) -> Value {
+fn observer_json(quorum: &Quorum<'_>, progress: &MetadataReplica) -> Value {
     let kind = match progress.key.id {
         id if quorum.members.iter().any(|member| member.id == id) => "controller",
         id if id.0 >= Observer::FIRST_ID => "observer",
@@ -127,7 +127,7 @@ fn observer(quorum: &Quorum<'_>, progress: &MetadataReplica) -> Value {
     })
 }
 
-fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
+fn denied_operations(quorum: &Quorum<'_>) -> Vec<&'static str> {
     let views = quorum.views.iter();
     let operations = views.flat_map(|(_, view)| &view.denied_operations);
     Vec::from_iter(BTreeSet::from_iter(operations.copied()))
@@ -135,7 +135,7 @@ fn denied(quorum: &Quorum<'_>) -> Vec<&'static str> {
 
 /// The hint that this command may run outside the cluster's network. It is empty if the controllers
 /// cannot reach each other either, which the location of this command does not explain.
-fn outside_hint(quorum: &Quorum<'_>, findings: &[Finding]) -> &'static str {
+fn outside_network_hint(quorum: &Quorum<'_>, findings: &[Finding]) -> &'static str {
     let is_missed = |found: &Finding| match found.check {
         Check::UnreachableEndpoint => true,
         Check::Unreachable => found.controller.is_some() && quorum.leader().is_none(),
@@ -158,7 +158,7 @@ pub(super) fn text(
     // The text takes its values from the JSON document, so that both agree.
     let report = json(quorum, findings, at, now);
     let [cluster, leader, epoch, high_watermark] =
-        ["clusterId", "leaderId", "epoch", "highWatermark"].map(|key| cell(&report, key));
+        ["clusterId", "leaderId", "epoch", "highWatermark"].map(|key| format_cell(&report, key));
     let time = iso_time(Timestamp(now));
     let kind = match quorum.is_dynamic() {
         Some(true) => ", dynamic quorum",
@@ -180,8 +180,8 @@ pub(super) fn text(
     };
     out.prose(0, &headline);
 
-    table(&mut out, &CONTROLLER_COLUMNS, &report["controllers"]);
-    table(&mut out, &OBSERVER_COLUMNS, &report["observers"]);
+    write_table(&mut out, &CONTROLLER_COLUMNS, &report["controllers"]);
+    write_table(&mut out, &OBSERVER_COLUMNS, &report["observers"]);
     out.row("");
 
     for finding in findings {
@@ -209,11 +209,11 @@ pub(super) fn text(
     } else if quorum.is_outside_network {
         let members = quorum.members.iter();
         let addresses = list(members.filter_map(|member| member.address.as_ref()));
-        let hint = outside_hint(quorum, findings);
+        let hint = outside_network_hint(quorum, findings);
         let gap = format!("no advertised address works from here ({addresses}).{hint}");
         out.prose(0, &format!("The report is incomplete: {gap}"));
     }
-    let denied = denied(quorum).join(", ");
+    let denied = denied_operations(quorum).join(", ");
     if !denied.is_empty() {
         let gap = format!("this principal lacks {denied} on the cluster.");
         out.prose(0, &format!("The report is incomplete: {gap}"));
@@ -221,7 +221,7 @@ pub(super) fn text(
     out.out
 }
 
-fn cell(row: &Value, key: &str) -> String {
+fn format_cell(row: &Value, key: &str) -> String {
     match &row[key] {
         Value::Null => "-".to_owned(),
         Value::Bool(true) => "yes".to_owned(),
@@ -233,14 +233,14 @@ fn cell(row: &Value, key: &str) -> String {
 }
 
 /// Writes a table, or nothing if there are no rows.
-fn table<const N: usize>(out: &mut Text, columns: &[(&str, &str); N], rows: &Value) {
+fn write_table<const N: usize>(out: &mut Text, columns: &[(&str, &str); N], rows: &Value) {
     let Some(rows) = rows.as_array().filter(|rows| !rows.is_empty()) else {
         return;
     };
 
     let mut cells = vec![columns.map(|(heading, _)| heading.to_owned())];
     for row in rows {
-        cells.push(columns.map(|(_, key)| cell(row, key)));
+        cells.push(columns.map(|(_, key)| format_cell(row, key)));
     }
     out.table(&cells);
 }

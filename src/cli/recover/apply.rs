@@ -22,7 +22,7 @@ use kraftd_storage::fs::lock;
 use kraftd_storage::listing::PARTITION_DIR;
 use rustix::process::geteuid;
 
-use super::folder::{Folder, is_log_untouched};
+use super::folder::{NodeFolder, is_log_untouched};
 use super::risks::{self, Risk};
 use super::running::{NewQuorum, RunningNodeSearch};
 use super::{drill, ports};
@@ -68,7 +68,7 @@ struct TargetNode<'a> {
 }
 
 pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
-    let folder = Folder::read(&args.folder)?;
+    let folder = NodeFolder::read(&args.folder)?;
     let current_config = args.config.exists().then(|| NodeFile::read(&args.config));
     let current_config = current_config.transpose()?.map(NodeFile::resolved);
     let node = TargetNode::read(&folder, current_config.as_ref(), &args.config)?;
@@ -129,7 +129,7 @@ pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
             .as_ref()
             .is_some_and(|old| new.adds_secret_to(old)),
     });
-    timeout::lift();
+    timeout::disable();
     let mut lines = node.write(&folder, &args.config, config_to_write, owner)?;
 
     let reverted_keys = new_config
@@ -163,7 +163,7 @@ impl<'a> TargetNode<'a> {
     /// Finds the node's log directory and reads it. Rejects a `server.properties` that does not
     /// belong to the folder's node.
     fn read(
-        folder: &'a Folder<'_>,
+        folder: &'a NodeFolder<'_>,
         current_config: Option<&'a NodeFile>,
         path: &Path,
     ) -> anyhow::Result<Self> {
@@ -236,7 +236,7 @@ impl<'a> TargetNode<'a> {
     }
 
     /// Checks that `server.properties` gives the node the role and the voters of the new quorum.
-    fn check_config(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
+    fn check_config(&self, folder: &NodeFolder<'_>) -> anyhow::Result<()> {
         let id = self.id;
         let config_name = self.config.path.display();
         let voter_ids = Vec::from_iter(folder.quorum.voters.iter().map(|voter| voter.key.id));
@@ -281,7 +281,7 @@ impl<'a> TargetNode<'a> {
     }
 
     /// Checks that the log directory belongs to this node and this cluster.
-    fn check_identity(&self, folder: &Folder<'_>) -> anyhow::Result<()> {
+    fn check_identity(&self, folder: &NodeFolder<'_>) -> anyhow::Result<()> {
         let id = self.id;
         let dir = self.dir.display();
         let Some(identity) = &self.meta_properties else {
@@ -343,7 +343,7 @@ impl<'a> TargetNode<'a> {
     /// There is one exception, in a static quorum: the node is now only a broker, but its log shows
     /// it as a registered controller. The node may then have been started with its old
     /// `server.properties`, and have led a separate quorum on that log.
-    fn has_log_from(&self, folder: &Folder<'_>) -> bool {
+    fn has_log_from(&self, folder: &NodeFolder<'_>) -> bool {
         let may_have_forked = |past: &Past| {
             let was_controller = past.image.controllers().contains_key(&self.id);
             was_controller && folder.quorum.is_static() && !self.config.is_controller()
@@ -354,7 +354,7 @@ impl<'a> TargetNode<'a> {
     }
 
     /// The metadata that is lost by replacing the node's log.
-    fn metadata_risks(&self, folder: &Folder<'_>) -> Vec<Risk> {
+    fn metadata_risks(&self, folder: &NodeFolder<'_>) -> Vec<Risk> {
         let mut risks = Vec::new();
         if let Some(past) = &self.current_metadata
             && let Some(lost_metadata) = folder.describe_missing(&self.dir, past)
@@ -375,7 +375,7 @@ impl<'a> TargetNode<'a> {
     /// The old voters and the brokers that are or may be running.
     fn running_node_risks(
         &self,
-        folder: &Folder<'_>,
+        folder: &NodeFolder<'_>,
         current_config: Option<&NodeFile>,
         ignored_ports: &[HostPort],
     ) -> anyhow::Result<Vec<Risk>> {
@@ -390,7 +390,7 @@ impl<'a> TargetNode<'a> {
         // that comes from a backup lacks the brokers that have joined or moved since.
         controllers.extend(current_config.into_iter().flat_map(ports::of_config));
         if let Some(past) = &self.current_metadata {
-            let old_quorum = verified::quorum(&Origin::Files(self.dir.clone()), past);
+            let old_quorum = verified::read_quorum(&Origin::Files(self.dir.clone()), past);
             let old_voters = old_quorum.map(|quorum| quorum.voters).unwrap_or_default();
             controllers.extend(ports::of_controllers(&old_voters, &past.image, listener));
             images.push(&past.image);
@@ -418,7 +418,7 @@ impl<'a> TargetNode<'a> {
     /// Returns the lines that tell the operator what was changed.
     fn write(
         &self,
-        folder: &Folder<'_>,
+        folder: &NodeFolder<'_>,
         config: &Path,
         file: Option<NewConfigFile>,
         owner: Option<Owner>,

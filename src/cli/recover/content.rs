@@ -103,7 +103,7 @@ impl NewQuorumPlan {
             let dir = self.directory_in(draft, key.id);
             let identity = MetaProperties::new(self.cluster_id.clone(), key.id, key.directory);
             content.write(&dir, &identity)?;
-            verified::check(&dir)?;
+            verified::verify_log_dir(&dir)?;
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl NewQuorumPlan {
         self.directory_in(&self.target_dir, id)
     }
 
-    /// The same directory, in the target directory or in its draft.
+    /// The directory of node `id` below `root`, which is the target directory or its draft.
     pub(crate) fn directory_in(&self, root: &Path, id: NodeId) -> PathBuf {
         if self.always_uses_node_folders || self.new_quorum.voters.len() > 1 {
             root.join(format!("node-{id}"))

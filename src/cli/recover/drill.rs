@@ -26,8 +26,9 @@ pub(super) const DRILL_ADVICE: &str = "To only test a backup, leave the cluster 
 
 /// The quorum of a drill. It is static, because the voter set of a dynamic one has addresses.
 pub(super) fn quorum(chosen_id: Option<NodeId>, old_quorum: &Quorum, image: &Image) -> Quorum {
-    // The drill may start with the config of any controller, so by default it is none of them. The
-    // dynamic configs of another controller would replace its certificates.
+    // By default, choose a node id that the cluster does not use. The drill may start with the
+    // config of any controller, and the dynamic configs of another controller would replace its
+    // certificates.
     let is_unused = |id: &NodeId| {
         old_quorum.voters.iter().all(|voter| voter.key.id != *id)
             && !image.controllers().contains_key(id)
@@ -93,11 +94,11 @@ pub(super) fn check_not_drill(
 /// Checks that `kraftd apply` can give a drill to the node with this config: its directories must
 /// be new, or those of an earlier drill.
 pub(super) fn check_node(config: &NodeFile) -> anyhow::Result<()> {
-    const FIX: &str = "Pass a copy of a controller's server.properties, with a new log directory \
-        and a free port";
+    const ADVICE: &str = "Pass a copy of a controller's server.properties, with a new log \
+        directory and a free port";
     if config.is_broker() {
         let name = config.path.display();
-        bail!("the folder is a restore drill, and {name} is the config of a broker. {FIX}");
+        bail!("the folder is a restore drill, and {name} is the config of a broker. {ADVICE}");
     }
 
     for dir in config.directories() {
@@ -108,7 +109,7 @@ pub(super) fn check_node(config: &NodeFile) -> anyhow::Result<()> {
         if is_real {
             bail!(
                 "the folder is a restore drill, which cannot restore the cluster, and {} belongs \
-                 to a real cluster. Nothing was changed. {FIX}",
+                 to a real cluster. Nothing was changed. {ADVICE}",
                 dir.display()
             );
         }

@@ -26,7 +26,7 @@ pub(super) const CONFIG_FILE_NAME: &str = "server.properties";
 
 /// The directory that `move` or `recover` has written for one node. It is verified to be complete,
 /// and no node has run on it.
-pub(super) struct Folder<'a> {
+pub(super) struct NodeFolder<'a> {
     pub(super) path: &'a Path,
     pub(super) meta_properties: MetaProperties,
     /// Identifies the run of `move` or `recover` that has written the folder.
@@ -38,7 +38,7 @@ pub(super) struct Folder<'a> {
     pub(super) config: Option<NodeFile>,
 }
 
-impl<'a> Folder<'a> {
+impl<'a> NodeFolder<'a> {
     /// Reads and verifies a folder. Rejects it if it is incomplete, or if a node has run on it.
     pub(super) fn read(path: &'a Path) -> anyhow::Result<Self> {
         let name = path.display();
@@ -51,7 +51,7 @@ impl<'a> Folder<'a> {
                  NEW_DIR/node-11"
             );
         };
-        verified::check(path).with_context(|| name.to_string())?;
+        verified::verify_log_dir(path).with_context(|| name.to_string())?;
 
         let origin = Origin::Files(path.into());
         let past = past::load(&origin, None)?;
@@ -68,7 +68,7 @@ impl<'a> Folder<'a> {
             .then(|| NodeFile::read(&config_path))
             .transpose()?;
         Ok(Self {
-            quorum: verified::quorum(&origin, &past)?,
+            quorum: verified::read_quorum(&origin, &past)?,
             config: file.map(NodeFile::resolved),
             path,
             meta_properties: identity,

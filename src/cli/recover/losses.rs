@@ -17,7 +17,7 @@ use crate::inspection::history::diff::Changes;
 /// The changes that a new log lacks, sorted by how much they matter to an operator.
 #[derive(Default)]
 pub(super) struct Losses {
-    /// The changes that get a line each, by [`rank`].
+    /// The changes that get a line each, by [`display_order`].
     listed: BTreeMap<u8, Vec<String>>,
     /// For each topic, how many partitions were added to it.
     added_partitions: BTreeMap<String, usize>,
@@ -31,7 +31,7 @@ pub(super) struct Losses {
 }
 
 /// The position of a kind of change in the list.
-const fn rank(change: &Change) -> u8 {
+const fn display_order(change: &Change) -> u8 {
     match change {
         Change::Topic(..) => 0,
         Change::Config(_) => 1,
@@ -56,7 +56,8 @@ impl Losses {
 
         match change {
             _ if !counts_as_loss(change) => {}
-            // The line of the topic stands for its configs.
+            // The configs of a created or deleted topic are not listed, because the topic has a
+            // line of its own.
             Change::Config(config) if config.kind == ConfigKind::WithTopic => {}
             Change::Broker(_, broker) if broker.both().is_some() => self.changed_broker_count += 1,
 
@@ -78,7 +79,7 @@ impl Losses {
                     Subject::Topic(_) => format!("topic {sentence}"),
                     Subject::Broker(_) | Subject::None => sentence.to_string(),
                 };
-                self.listed.entry(rank(change)).or_default().push(line);
+                self.listed.entry(display_order(change)).or_default().push(line);
             }
         }
     }

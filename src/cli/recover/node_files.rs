@@ -197,7 +197,8 @@ impl<'a> NewConfigFiles<'a> {
             let dir = plan.directory_in(root, node.id);
             create_private_dirs(&dir, None)?;
 
-            // `apply` must never find a part of the file.
+            // Write a temporary file and rename it, so that `kraftd apply` never finds a partial
+            // file.
             let file = dir.join(CONFIG_FILE_NAME);
             let draft = file.with_added_extension("part");
             write_private(&draft, &node.file.bytes(), || Ok(()))?;

@@ -56,7 +56,7 @@ pub(super) fn plan_new_quorum(request: &RecoveryRequest<'_>) -> anyhow::Result<N
     let checkpoint = request.checkpoint.map(|path| Origin::Files(path.into()));
     let origin = checkpoint.as_ref().unwrap_or(&source);
     let mut kept_metadata = past::load(origin, None)?;
-    let old_quorum = verified::quorum(origin, &kept_metadata)?;
+    let old_quorum = verified::read_quorum(origin, &kept_metadata)?;
 
     // A checkpoint has no cluster id, so the id comes from the source or from `--cluster-id`.
     let identity = log_dir

@@ -99,7 +99,7 @@ pub(in crate::cli) fn run(args: &MoveArgs) -> anyhow::Result<ExitCode> {
 
     if !args.dry_run {
         copies::check_stopped(&plan)?;
-        timeout::lift();
+        timeout::disable();
         fill_target(&plan.target_dir, |draft| {
             // Write each `server.properties` first. `plan.write` then adds `meta.properties`, which
             // marks a folder as complete.

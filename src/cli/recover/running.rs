@@ -26,7 +26,7 @@ use crate::cli::network::Network;
 use crate::runtime::Client;
 
 /// How long an open port may take for each step of a connection, and for its response.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Limits the open sockets in a cluster with many brokers.
 const CONNECTIONS_MAX: usize = 64;
@@ -62,8 +62,8 @@ enum Listener {
     OtherCluster,
 }
 
-/// The settings of a connection, or why the node's config does not allow one.
-type Access = Result<PeerSettings, String>;
+/// The settings for connecting to a port, or why the node's config allows no connection.
+type SettingsResult = Result<PeerSettings, String>;
 
 impl RunningNodeSearch<'_> {
     /// Returns a risk for each node that runs although it must not, or that may do so.
@@ -106,14 +106,14 @@ impl RunningNodeSearch<'_> {
         &self,
         network: &Network,
         states: &[(NodeId, HostPort, PortState)],
-    ) -> Identities {
+    ) -> ProcessByPort {
         let open_ports = open_ports(states);
 
-        // Usually nothing runs, and then the keystores need not be readable.
+        // Usually no port is open, and then this command need not be able to read the keystores.
         let Some((_, first_address)) = open_ports.first() else {
-            return Identities::new();
+            return ProcessByPort::new();
         };
-        let access = controller_access(&self.config.path, first_address, network)
+        let access = controller_settings(&self.config.path, first_address, network)
             .map_err(|why| format!("{why:#}"));
 
         let targets = open_ports.into_iter().map(|port| (port, access.clone()));
@@ -124,7 +124,7 @@ impl RunningNodeSearch<'_> {
         &self,
         network: &Network,
         states: &[(NodeId, HostPort, PortState)],
-    ) -> Identities {
+    ) -> ProcessByPort {
         let mut access_by_listener = BTreeMap::new();
         let mut targets = Vec::new();
         for (id, address) in open_ports(states) {
@@ -132,15 +132,15 @@ impl RunningNodeSearch<'_> {
             let access = access_by_listener
                 .entry((&port.listener, port.is_plaintext))
                 .or_insert_with(|| {
-                    broker_access(self.config, port, network).map_err(|why| format!("{why:#}"))
+                    broker_settings(self.config, port, network).map_err(|why| format!("{why:#}"))
                 });
             targets.push(((id, address), access.clone()));
         }
         network.block_on(self.identify_all(targets))
     }
 
-    async fn identify_all(&self, targets: Vec<(NodeAddress, Access)>) -> Identities {
-        let mut identities = Identities::new();
+    async fn identify_all(&self, targets: Vec<(NodeAddress, SettingsResult)>) -> ProcessByPort {
+        let mut identities = ProcessByPort::new();
         for chunk in targets.chunks(CONNECTIONS_MAX) {
             let mut tasks = JoinSet::new();
             for ((id, address), access) in chunk.iter().cloned() {
@@ -155,7 +155,7 @@ impl RunningNodeSearch<'_> {
         identities
     }
 
-    fn risks_of(&self, identities: Identities) -> Vec<Risk> {
+    fn risks_of(&self, identities: ProcessByPort) -> Vec<Risk> {
         let running_brokers = identities
             .iter()
             .filter(|(_, found)| matches!(found, Ok(Listener::Broker)));
@@ -187,11 +187,11 @@ impl RunningNodeSearch<'_> {
 }
 
 /// What listens at each open port, or why that is unknown.
-type Identities = BTreeMap<NodeAddress, anyhow::Result<Listener>>;
+type ProcessByPort = BTreeMap<NodeAddress, anyhow::Result<Listener>>;
 
 impl NewQuorum {
     /// Asks the process at `address` what it is. No request changes anything there.
-    async fn identify(&self, address: &HostPort, access: Access) -> anyhow::Result<Listener> {
+    async fn identify(&self, address: &HostPort, access: SettingsResult) -> anyhow::Result<Listener> {
         let settings = access.map_err(|why| anyhow!(why))?;
         let mut connection = Connection::open(&settings, address).await?;
         if connection.is_controller() {
@@ -229,8 +229,9 @@ impl NewQuorum {
         Ok(self.classify_log(response.log_start, response.hint.epoch))
     }
 
-    /// The epoch alone is not enough: elections raise it, and an old voter that has lost records
-    /// takes its next epoch from the clock too. But its log still starts below the new snapshot.
+    /// Decides by a controller's log whether it belongs to the new quorum. The epoch alone is not
+    /// enough: elections raise it, and an old voter that has lost records takes its next epoch from
+    /// the clock too. But its log still starts below the new snapshot.
     fn classify_log(&self, log_start: Offset, epoch: Epoch) -> Listener {
         let snapshot_id = self.initial_snapshot_id;
         if log_start >= snapshot_id.offset && epoch >= snapshot_id.epoch {
@@ -242,7 +243,7 @@ impl NewQuorum {
 }
 
 /// The settings with which the node of `file` connects to the controller at `address`.
-fn controller_access(
+fn controller_settings(
     file: &Path,
     address: &HostPort,
     network: &Network,
@@ -266,7 +267,7 @@ fn controller_access(
 
 /// The settings for a broker's port. Like a controller, this command sends its credentials for
 /// brokers only to the listener that they are meant for.
-fn broker_access(
+fn broker_settings(
     config: &NodeFile,
     port: &BrokerPort,
     network: &Network,
@@ -298,7 +299,7 @@ fn load_credentials(config: ClientConfig, network: &Network) -> anyhow::Result<P
     }
 
     let mut client = Client::load(config)?;
-    network.start(&mut client, Some(TIMEOUT))?;
+    network.start(&mut client, Some(PROBE_TIMEOUT))?;
     Ok(client.settings)
 }
 
@@ -307,7 +308,7 @@ fn plaintext_settings() -> PeerSettings {
         node_id: NodeId::NONE,
         own: Vec::new(),
         entrances: Vec::new(),
-        request_timeout: TIMEOUT,
+        request_timeout: PROBE_TIMEOUT,
         idle_max: None,
         outgoing: Outgoing::default().into(),
     }

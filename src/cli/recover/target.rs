@@ -62,9 +62,10 @@ pub(super) fn fill_target(
     let written = create_private_dirs(&draft, None)
         .map_err(anyhow::Error::from)
         .and_then(|()| write(&draft))
-        .and_then(|()| publish(&draft, target));
+        .and_then(|()| move_into_target(&draft, target));
 
-    // The error of the write matters more, and the next run removes the draft anyway.
+    // If the write and the cleanup both fail, report the error of the write. The next run removes
+    // the draft anyway.
     let removed = remove_draft(&draft);
     written.and(removed)
 }
@@ -77,7 +78,7 @@ fn remove_draft(draft: &Path) -> anyhow::Result<()> {
 }
 
 /// Moves the entries of `draft` into `target`, or after an error none of them.
-fn publish(draft: &Path, target: &Path) -> anyhow::Result<()> {
+fn move_into_target(draft: &Path, target: &Path) -> anyhow::Result<()> {
     let cannot_write = || format!("cannot write to {}", target.display());
     let names = draft.read_dir().and_then(|entries| {
         let names = entries.map(|entry| Ok(entry?.file_name()));
@@ -95,7 +96,8 @@ fn publish(draft: &Path, target: &Path) -> anyhow::Result<()> {
 
     if moved.is_err() {
         for name in names.iter().rev() {
-            // This fails for each entry that was not moved.
+            // Move the entries back. That fails for each entry that was never moved, which is
+            // harmless.
             let _ = fs::rename(target.join(name), draft.join(name));
         }
     }

@@ -30,7 +30,7 @@ pub(crate) fn version_mapping(args: &MappingArgs) -> anyhow::Result<ExitCode> {
 pub(crate) fn feature_dependencies(args: &DependenciesArgs) -> anyhow::Result<ExitCode> {
     let mut lines = String::new();
     let result = args.feature.iter().try_for_each(|text| {
-        lines += &dependencies(text)?;
+        lines += &describe_dependencies(text)?;
         lines.push('\n');
         Ok(())
     });
@@ -40,7 +40,7 @@ pub(crate) fn feature_dependencies(args: &DependenciesArgs) -> anyhow::Result<Ex
     result.map(|()| code)
 }
 
-fn dependencies(text: &str) -> anyhow::Result<String> {
+fn describe_dependencies(text: &str) -> anyhow::Result<String> {
     let (name, level) = text.split_once('=').with_context(|| {
         format!(
             "Invalid feature format: {text}. Expected format: 'feature=version' (e.g. \
@@ -81,7 +81,7 @@ fn dependencies(text: &str) -> anyhow::Result<String> {
 }
 
 /// The levels that `--release-version` and `--feature` request.
-pub(super) struct Levels {
+pub(super) struct FeatureLevels {
     pub(super) metadata_version: MetadataVersion,
     /// All features except metadata.version and kraft.version.
     others: BTreeMap<&'static str, i16>,
@@ -89,7 +89,7 @@ pub(super) struct Levels {
     pub(super) is_dynamic: bool,
 }
 
-impl Levels {
+impl FeatureLevels {
     /// Parses and checks the options. `is_dynamic` says whether the other options and the config
     /// describe a dynamic quorum.
     ///
@@ -104,7 +104,7 @@ impl Levels {
         let release = release
             .map(|text| MetadataVersion::from_version_string(text, unstable))
             .transpose()?;
-        let requested = requested(features)?;
+        let requested = parse_feature_flags(features)?;
         let metadata_version = metadata_version(release, &requested, unstable)?;
 
         let mut others = BTreeMap::new();
@@ -122,8 +122,8 @@ impl Levels {
 
         // kraft.version follows from the kind of the quorum, and has a control record of its own.
         match (requested.get(KRAFT_VERSION), is_dynamic) {
-            (Some(0), true) => bail!(KRAFT_0_REFUSED),
-            (Some(1), false) => bail!(KRAFT_1_REFUSED),
+            (Some(0), true) => bail!(KRAFT_VERSION_0_ERROR),
+            (Some(1), false) => bail!(KRAFT_VERSION_1_ERROR),
             _ => {}
         }
         others.remove(KRAFT_VERSION);
@@ -137,23 +137,24 @@ impl Levels {
 
     /// The feature records that the first controller writes: metadata.version first, then by name.
     pub(super) fn records(&self) -> Vec<VersionedRecord> {
-        let mut records = vec![record(METADATA_VERSION, self.metadata_version.level())];
+        let mut records = vec![feature_level_record(METADATA_VERSION, self.metadata_version.level())];
         let enabled = self.others.iter().filter(|(_, level)| **level > 0);
-        records.extend(enabled.map(|(name, level)| record(name, *level)));
+        records.extend(enabled.map(|(name, level)| feature_level_record(name, *level)));
         records
     }
 }
 
-const KRAFT_0_REFUSED: &str = "Cannot set kraft.version to 0 if controller.quorum.voters is empty \
-    and one of the flags --standalone, --initial-controllers, or --no-initial-controllers is used. \
-    For dynamic controllers support, try removing the --feature flag for kraft.version.";
+const KRAFT_VERSION_0_ERROR: &str = "Cannot set kraft.version to 0 if controller.quorum.voters is \
+    empty and one of the flags --standalone, --initial-controllers, or --no-initial-controllers \
+    is used. For dynamic controllers support, try removing the --feature flag for kraft.version.";
 
-const KRAFT_1_REFUSED: &str = "Cannot set kraft.version to 1 unless controller.quorum.voters is \
-    empty and one of the flags --standalone, --initial-controllers, or --no-initial-controllers is \
-    used. For dynamic controllers support, try using one of --standalone, --initial-controllers, \
-    or --no-initial-controllers and removing controller.quorum.voters.";
+const KRAFT_VERSION_1_ERROR: &str = "Cannot set kraft.version to 1 unless \
+    controller.quorum.voters is empty and one of the flags --standalone, --initial-controllers, \
+    or --no-initial-controllers is used. For dynamic controllers support, try using one of \
+    --standalone, --initial-controllers, or --no-initial-controllers and removing \
+    controller.quorum.voters.";
 
-fn record(name: &str, level: i16) -> VersionedRecord {
+fn feature_level_record(name: &str, level: i16) -> VersionedRecord {
     let record = FeatureLevelRecord {
         name: name.to_owned(),
         feature_level: level,
@@ -162,7 +163,7 @@ fn record(name: &str, level: i16) -> VersionedRecord {
     Record::FeatureLevel(record).at(0)
 }
 
-fn requested(features: &[String]) -> anyhow::Result<BTreeMap<String, i16>> {
+fn parse_feature_flags(features: &[String]) -> anyhow::Result<BTreeMap<String, i16>> {
     let mut requested = BTreeMap::new();
     for text in features {
         let (name, level) = text.split_once('=').with_context(|| {

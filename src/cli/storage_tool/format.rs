@@ -19,7 +19,7 @@ use kraftd_storage::formats::meta_properties::{META_PROPERTIES_FILE, MetaPropert
 use kraftd_storage::recovery::presence;
 use rustix::fs::{Access, access};
 
-use super::features::Levels;
+use super::features::FeatureLevels;
 use super::voters::{self, Voter};
 use super::{FormatArgs, info, print, report, restore, scram};
 
@@ -36,7 +36,7 @@ pub(crate) fn format(args: &FormatArgs) -> anyhow::Result<ExitCode> {
     // After an error, the output shows which directories were formatted before it.
     let code = print(&output);
     for warning in warnings? {
-        report::complain(&format!("Warning: {warning}"));
+        report::eprint_plain(&format!("Warning: {warning}"));
     }
     Ok(code)
 }
@@ -46,9 +46,9 @@ pub(crate) fn format_silently(args: &FormatArgs, overrides: &[String]) -> anyhow
     run(args, &args.config.load(overrides)?, &mut String::new()).map(drop)
 }
 
-/// The content to write, complete before the first write.
-struct Plan {
-    levels: Levels,
+/// All that `format` will write. It is computed and validated before the first write.
+struct FormatPlan {
+    levels: FeatureLevels,
     records: Vec<VersionedRecord>,
     voters: Option<BTreeMap<NodeId, Voter>>,
     /// The id of the metadata log directory.
@@ -58,9 +58,9 @@ struct Plan {
 /// Formats the directories, and appends the text for stdout to `output`. Returns the warnings.
 fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Result<Vec<String>> {
     let plan = plan(args, config)?;
-    let Some(mut todo) = unformatted(args, config, output)? else {
+    let Some(mut todo) = unformatted_dirs(args, config, output)? else {
         *output += "All of the log directories are already formatted.\n";
-        warn_of_unapplied(args, config);
+        warn_of_ignored_options(args, config);
         return Ok(Vec::new());
     };
 
@@ -69,7 +69,7 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Resul
     todo.iter()
         .try_for_each(|dir| check_creatable(dir, config))?;
     if todo.contains(&config.metadata_log_dir)
-        && let Some(line) = restore_identity(args, config)?
+        && let Some(line) = restore_meta_properties(args, config)?
     {
         *output += &line;
         todo.retain(|dir| *dir != config.metadata_log_dir);
@@ -77,24 +77,24 @@ fn run(args: &FormatArgs, config: &Config, output: &mut String) -> anyhow::Resul
 
     let mut warnings = Vec::new();
     if !todo.contains(&config.metadata_log_dir) {
-        warn_of_unapplied(args, config);
+        warn_of_ignored_options(args, config);
     } else if config.roles.contains(&Role::Controller) {
         warnings.extend(port_mismatch_warning(&plan, config));
         warnings.extend(older_java_warning(&plan));
     }
     if !todo.is_empty() {
-        *output += &format!("Bootstrap metadata: {}\n", describe(&plan));
+        *output += &format!("Bootstrap metadata: {}\n", describe_bootstrap(&plan));
     }
     for dir in todo {
-        *output += &formatting(&dir, config, &plan);
-        format_one(&dir, args, config, &plan)?;
+        *output += &formatting_message(&dir, config, &plan);
+        format_dir(&dir, args, config, &plan)?;
     }
     Ok(warnings)
 }
 
 /// Warns if this voter's port differs from that in its config. As in Kafka, that is no error: a
 /// proxy or NAT can map one port to the other.
-fn port_mismatch_warning(plan: &Plan, config: &Config) -> Option<String> {
+fn port_mismatch_warning(plan: &FormatPlan, config: &Config) -> Option<String> {
     let id = config.node_id;
     let recorded = plan.voters.as_ref()?.get(&id)?.port;
     let own = config.advertised_listeners.first()?.port;
@@ -109,7 +109,7 @@ fn port_mismatch_warning(plan: &Plan, config: &Config) -> Option<String> {
 
 /// Warns that an older Java controller would not read the bootstrap records. A `metadata.version`
 /// that its release supports suggests that it can use the directory.
-fn older_java_warning(plan: &Plan) -> Option<String> {
+fn older_java_warning(plan: &FormatPlan) -> Option<String> {
     let text = "a Java controller older than Kafka 4.4 would not read the initial feature levels \
                 and SCRAM users from this directory. For such a controller, format with the \
                 kafka-storage.sh of its own release.";
@@ -118,7 +118,7 @@ fn older_java_warning(plan: &Plan) -> Option<String> {
 
 /// Warns of options that shape only a new metadata directory, and were not applied. Kafka's tool
 /// drops them silently.
-fn warn_of_unapplied(args: &FormatArgs, config: &Config) {
+fn warn_of_ignored_options(args: &FormatArgs, config: &Config) {
     let quorum = &args.quorum;
     let options = [
         ("--add-scram", !args.add_scram.is_empty()),
@@ -135,7 +135,7 @@ fn warn_of_unapplied(args: &FormatArgs, config: &Config) {
     let given = options.into_iter().filter(|(_, is_given)| *is_given);
     let names = list(given.map(|(name, _)| name));
     if !names.is_empty() {
-        report::complain(&format!(
+        report::eprint_plain(&format!(
             "Not applied: {names}. {} is already formatted, and keeps its SCRAM users, features \
              and voters.",
             config.metadata_log_dir.display()
@@ -165,11 +165,11 @@ fn check_creatable(dir: &Path, config: &Config) -> anyhow::Result<()> {
 
 /// Writes only `meta.properties` if the metadata directory has a log, and returns the output line.
 /// New bootstrap records could change the voters or the kind of the quorum.
-fn restore_identity(args: &FormatArgs, config: &Config) -> Result<Option<String>, StorageFault> {
+fn restore_meta_properties(args: &FormatArgs, config: &Config) -> Result<Option<String>, StorageFault> {
     let Some(log) = restore::find_log(&config.metadata_log_dir, args)? else {
         return Ok(None);
     };
-    let (id, origin) = match restore::voter_directory(&log, config.node_id)? {
+    let (id, origin) = match restore::voter_directory_id(&log, config.node_id)? {
         Some(id) => (id, "from the voters record"),
         None => (random_id(), "new"),
     };
@@ -184,7 +184,7 @@ fn restore_identity(args: &FormatArgs, config: &Config) -> Result<Option<String>
     )))
 }
 
-fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<Plan> {
+fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<FormatPlan> {
     let quorum = &args.quorum;
     let controller = config.roles.contains(&Role::Controller);
     let static_voters = !config.quorum.voters.is_empty();
@@ -210,7 +210,7 @@ fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<Plan> {
         );
     }
 
-    let levels = Levels::of(
+    let levels = FeatureLevels::of(
         args.release_version.as_deref(),
         &args.feature,
         config.unstable_features,
@@ -224,7 +224,7 @@ fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<Plan> {
         bail!("SCRAM is only supported in metadata.version 3.5-IV2 or later.");
     }
 
-    let mut plan = Plan {
+    let mut plan = FormatPlan {
         levels,
         records,
         voters: None,
@@ -244,7 +244,7 @@ fn plan(args: &FormatArgs, config: &Config) -> anyhow::Result<Plan> {
 }
 
 /// The directories to format; `None` if all are formatted.
-fn unformatted(
+fn unformatted_dirs(
     args: &FormatArgs,
     config: &Config,
     output: &mut String,
@@ -254,11 +254,11 @@ fn unformatted(
     for dir in info::directories(config) {
         let path = dir.join(META_PROPERTIES_FILE);
         match MetaProperties::read(&path) {
-            Ok(None) if dir.exists() && !dir.is_dir() => *output += &ignored(&dir),
+            Ok(None) if dir.exists() && !dir.is_dir() => *output += &unreadable_dir_message(&dir),
             Ok(None) => todo.push(dir),
             Ok(Some(_)) if !args.ignore_formatted => {
                 // The first line is Kafka's, which scripts compare.
-                let waived = restore::waived_by_flag(&config.metadata_log_dir, args);
+                let waived = restore::ignore_formatted_warning(&config.metadata_log_dir, args);
                 let second_line = waived.map_or_else(String::new, |text| format!("\n{text}"));
                 bail!(
                     "Log directory {} is already formatted. Use --ignore-formatted to ignore this \
@@ -271,8 +271,8 @@ fn unformatted(
                 formatted += 1;
             }
             Err(fault) => {
-                *output += &ignored(&dir);
-                report::complain(&fault.to_string());
+                *output += &unreadable_dir_message(&dir);
+                report::eprint_plain(&fault.to_string());
             }
         }
     }
@@ -284,7 +284,7 @@ fn unformatted(
     }
 }
 
-fn ignored(dir: &Path) -> String {
+fn unreadable_dir_message(dir: &Path) -> String {
     format!(
         "I/O error trying to read log directory {}. Ignoring...\n",
         dir.display()
@@ -299,7 +299,8 @@ fn check_identity(
     args: &FormatArgs,
     config: &Config,
 ) -> anyhow::Result<()> {
-    // A further log directory of this node has no metadata, also after a migration.
+    // Check for a ZooKeeper-mode directory, except in this node's other log directories: those have
+    // no metadata log even after a finished migration.
     if dir == config.metadata_log_dir || meta.node_id != Some(config.node_id) {
         presence::check_not_of_zookeeper(dir)?;
     }
@@ -335,7 +336,7 @@ fn check_identity(
 }
 
 /// The output line about a directory before it is formatted.
-fn formatting(dir: &Path, config: &Config, plan: &Plan) -> String {
+fn formatting_message(dir: &Path, config: &Config, plan: &FormatPlan) -> String {
     let is_listed_voter = plan
         .voters
         .as_ref()
@@ -354,7 +355,7 @@ fn formatting(dir: &Path, config: &Config, plan: &Plan) -> String {
     )
 }
 
-fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> anyhow::Result<()> {
+fn format_dir(dir: &Path, args: &FormatArgs, config: &Config, plan: &FormatPlan) -> anyhow::Result<()> {
     let is_metadata_dir = *dir == config.metadata_log_dir;
     let id = if is_metadata_dir {
         plan.metadata_directory
@@ -364,7 +365,7 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> an
 
     let listener = config.controller_listener_names.first();
     let control = if plan.levels.is_dynamic {
-        voters::control(plan.voters.as_ref(), listener.map_or("", String::as_str))
+        voters::control_records(plan.voters.as_ref(), listener.map_or("", String::as_str))
     } else {
         Vec::new()
     };
@@ -380,7 +381,7 @@ fn format_one(dir: &Path, args: &FormatArgs, config: &Config, plan: &Plan) -> an
 }
 
 /// The bootstrap records in Java's format, which scripts may parse.
-fn describe(plan: &Plan) -> String {
+fn describe_bootstrap(plan: &FormatPlan) -> String {
     let records = plan.records.iter().map(|versioned| {
         let record = describe_record(&versioned.record);
         let version = versioned.version;

@@ -12,13 +12,13 @@ use super::{ConfigArg, report};
 
 /// Prints the directories, their metadata and the problems found.
 pub(crate) fn info(args: &ConfigArg) -> anyhow::Result<ExitCode> {
-    let found = Found::of(&args.load(&[])?);
+    let found = LogDirsReport::of(&args.load(&[])?);
 
-    let mut text = list("Found log director", ["y:", "ies:"], &found.directories);
+    let mut text = format_section("Found log director", ["y:", "ies:"], &found.directories);
     if let Some(meta) = &found.first {
         text += &format!("Found metadata: {}\n\n", describe(meta));
     }
-    text += &list("Found problem", [":", "s:"], &found.problems);
+    text += &format_section("Found problem", [":", "s:"], &found.problems);
 
     let code = u8::from(!found.problems.is_empty());
     Ok(report::print_unwrapped(code, &text))
@@ -31,13 +31,13 @@ pub(super) fn directories(config: &Config) -> BTreeSet<PathBuf> {
 }
 
 #[derive(Default)]
-struct Found {
+struct LogDirsReport {
     directories: Vec<String>,
     first: Option<MetaProperties>,
     problems: Vec<String>,
 }
 
-impl Found {
+impl LogDirsReport {
     fn of(config: &Config) -> Self {
         let mut found = Self::default();
         for dir in directories(config) {
@@ -82,7 +82,7 @@ impl Found {
     }
 }
 
-fn list(title: &str, [one, many]: [&str; 2], lines: &[String]) -> String {
+fn format_section(title: &str, [one, many]: [&str; 2], lines: &[String]) -> String {
     if lines.is_empty() {
         return String::new();
     }

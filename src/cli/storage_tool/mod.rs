@@ -87,7 +87,7 @@ pub(super) struct DependenciesArgs {
 }
 
 impl ConfigArg {
-    /// Loads the settings of directories and the quorum.
+    /// Loads the configs of the log directories and the quorum from `server.properties`.
     fn load(&self, overrides: &[String]) -> anyhow::Result<Config> {
         let loaded = kraftd_config::load_for(Purpose::Storage, &self.file, overrides);
         let loaded = loaded.map_err(|mut findings| {
@@ -96,11 +96,12 @@ impl ConfigArg {
             anyhow!(lines.join("\n"))
         })?;
 
-        // A mistake in a path would otherwise create a directory with an unintended name.
+        // Print the warnings about directories, because a typo in a path would create a directory
+        // with an unintended name.
         for warning in &loaded.warnings {
             let is_directory = kraftd_config::DIRECTORY_KEYS.contains(&warning.key.as_str());
             if (is_directory && warning.value.is_some()) || warning.is_about(&self.file) {
-                report::complain(&format!("Warning: {warning}"));
+                report::eprint_plain(&format!("Warning: {warning}"));
             }
         }
         Ok(loaded.config)

@@ -26,17 +26,17 @@ pub(super) fn find_log(dir: &Path, args: &FormatArgs) -> Result<Option<Source>> 
     if !source.has_records() {
         return Ok(None);
     }
-    if names_cluster(&partition) || !args.ignore_formatted {
+    if has_cluster_id(&partition) || !args.ignore_formatted {
         presence::check_unformatted(dir, Some(&args.cluster_id))?;
     } else {
-        report::complain(&format!("Warning: {}", unknown_cluster(&partition, args)));
+        report::eprint_plain(&format!("Warning: {}", no_cluster_id_text(&partition, args)));
     }
     Ok(Some(source))
 }
 
 /// A warning that `--ignore-formatted` would also adopt the metadata log in `dir`, although no file
 /// names its cluster. `None` if `dir` has no such log.
-pub(super) fn waived_by_flag(dir: &Path, args: &FormatArgs) -> Option<String> {
+pub(super) fn ignore_formatted_warning(dir: &Path, args: &FormatArgs) -> Option<String> {
     let partition = dir.join(PARTITION_DIR);
     let is_unformatted = matches!(
         MetaProperties::read(&dir.join(META_PROPERTIES_FILE)),
@@ -45,21 +45,21 @@ pub(super) fn waived_by_flag(dir: &Path, args: &FormatArgs) -> Option<String> {
     // An unreadable directory needs no warning: `find_log` refuses it even with the flag.
     let has_log = || Source::open_partition(&partition).is_ok_and(|log| log.has_records());
 
-    (is_unformatted && has_log() && !names_cluster(&partition)).then(|| {
+    (is_unformatted && has_log() && !has_cluster_id(&partition)).then(|| {
         format!(
             "That flag also writes a new {META_PROPERTIES_FILE} for the metadata log in {}, \
              although {}",
             dir.display(),
-            unknown_cluster(&partition, args)
+            no_cluster_id_text(&partition, args)
         )
     })
 }
 
-fn names_cluster(partition: &Path) -> bool {
+fn has_cluster_id(partition: &Path) -> bool {
     matches!(commit_file::read(&partition.join(COMMIT_FILE)), Ok(Some(_)))
 }
 
-fn unknown_cluster(partition: &Path, args: &FormatArgs) -> String {
+fn no_cluster_id_text(partition: &Path, args: &FormatArgs) -> String {
     format!(
         "no file in {} records a cluster id. Start this node only if this metadata log belongs to \
          cluster {}.",
@@ -70,7 +70,7 @@ fn unknown_cluster(partition: &Path, args: &FormatArgs) -> String {
 
 /// The directory id of `node` in the newest readable voters record. Damaged batches are skipped
 /// here; the next start of the node deals with them.
-pub(super) fn voter_directory(source: &Source, node: NodeId) -> Result<Option<Uuid>> {
+pub(super) fn voter_directory_id(source: &Source, node: NodeId) -> Result<Option<Uuid>> {
     let mut newest_end = Offset::ZERO;
     let mut directory_id = None;
     for file in source.files() {

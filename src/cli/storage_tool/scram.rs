@@ -17,23 +17,23 @@ const HIDDEN: &str = "[hidden]";
 /// The argument is invalid.
 pub(super) fn record(text: &str) -> anyhow::Result<VersionedRecord> {
     let (mechanism, settings) = text.split_once('=').with_context(|| {
-        let shown = shown_mechanism(text);
+        let shown = redacted_mechanism(text);
         format!("Failed to find equals sign in SCRAM argument '{shown}'")
     })?;
     let mechanism = ScramMechanism::named(mechanism).with_context(|| {
-        let shown = shown_mechanism(mechanism);
+        let shown = redacted_mechanism(mechanism);
         format!("The add-scram mechanism {shown} is not supported.")
     })?;
-    let settings = Settings::parse(settings)?;
+    let settings = ScramFields::parse(settings)?;
     let iterations = settings.iterations(mechanism)?;
 
     let salt = match &settings.salt {
-        Some(text) => decode("salt", text, shown_value(text))?,
-        // A random text without spaces, as in Java.
+        Some(text) => decode_base64("salt", text, redacted_value(text))?,
+        // Without a given salt, generate a random text without spaces, as Kafka's tool does.
         None => Uuid::new_v4().simple().to_string().into_bytes(),
     };
     let salted = match (&settings.salted_password, &settings.password) {
-        (Some(text), _) if settings.salt.is_some() => decode("saltedpassword", text, HIDDEN)?,
+        (Some(text), _) if settings.salt.is_some() => decode_base64("saltedpassword", text, HIDDEN)?,
         (Some(_), None) => {
             bail!("You must supply 'salt' with 'saltedpassword' to add-scram");
         }
@@ -65,7 +65,7 @@ fn is_word(text: &str) -> bool {
         .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
 }
 
-fn shown_mechanism(text: &str) -> &str {
+fn redacted_mechanism(text: &str) -> &str {
     let is_mechanism = is_word(text) && text.to_ascii_uppercase().contains("SHA");
     if is_mechanism || text == "PLAIN" {
         text
@@ -76,7 +76,7 @@ fn shown_mechanism(text: &str) -> &str {
 
 /// The form of a value that an error may show. After a wrong separator, a value includes the next
 /// field, as in `iterations=4096;password=x`.
-fn shown_value(text: &str) -> &str {
+fn redacted_value(text: &str) -> &str {
     if text.contains("password") {
         HIDDEN
     } else {
@@ -85,7 +85,7 @@ fn shown_value(text: &str) -> &str {
 }
 
 /// Decodes the Base64 value `text`. In the error, `shown` stands for it.
-fn decode(what: &str, text: &str, shown: &str) -> anyhow::Result<Vec<u8>> {
+fn decode_base64(what: &str, text: &str, shown: &str) -> anyhow::Result<Vec<u8>> {
     STANDARD
         .decode(text)
         .ok()
@@ -93,7 +93,7 @@ fn decode(what: &str, text: &str, shown: &str) -> anyhow::Result<Vec<u8>> {
 }
 
 #[derive(Default)]
-struct Settings {
+struct ScramFields {
     name: String,
     password: Option<String>,
     salted_password: Option<String>,
@@ -101,7 +101,7 @@ struct Settings {
     iterations: Option<String>,
 }
 
-impl Settings {
+impl ScramFields {
     fn parse(text: &str) -> anyhow::Result<Self> {
         let inner = text
             .strip_prefix('[')
@@ -146,7 +146,7 @@ impl Settings {
         let count: i32 = text
             .parse()
             .ok()
-            .with_context(|| format!("Failed to parse iterations count: {}", shown_value(text)))?;
+            .with_context(|| format!("Failed to parse iterations count: {}", redacted_value(text)))?;
 
         let name = mechanism.constant();
         if count < ITERATIONS_MIN {

@@ -18,7 +18,7 @@ pub(super) struct Voter {
 }
 
 /// The host of a voter that `--initial-controllers` gives none.
-const LOCAL: &str = "localhost";
+const DEFAULT_HOST: &str = "localhost";
 
 /// Parses `ID@HOST:PORT:DIRECTORY_ID,...`.
 ///
@@ -28,7 +28,7 @@ pub(super) fn parse(text: &str) -> anyhow::Result<BTreeMap<NodeId, Voter>> {
     let mut voters = BTreeMap::new();
     let parts = text.split(',').map(str::trim);
     for part in parts.filter(|part| !part.is_empty()) {
-        let (id, voter) = parse_one(part)?;
+        let (id, voter) = parse_voter(part)?;
         if voters.insert(id, voter).is_some() {
             bail!("Node id {id} was specified more than once.");
         }
@@ -36,7 +36,7 @@ pub(super) fn parse(text: &str) -> anyhow::Result<BTreeMap<NodeId, Voter>> {
     Ok(voters)
 }
 
-fn parse_one(text: &str) -> anyhow::Result<(NodeId, Voter)> {
+fn parse_voter(text: &str) -> anyhow::Result<(NodeId, Voter)> {
     let (id, rest) = text
         .split_once('@')
         .context("No @ found in dynamic voter string.")?;
@@ -71,19 +71,19 @@ fn parse_one(text: &str) -> anyhow::Result<(NodeId, Voter)> {
 
     let voter = Voter {
         directory,
-        host: as_java_writes(host),
+        host: host_in_java_format(host),
         port,
     };
     Ok((NodeId(id), voter))
 }
 
 /// The host in Java's form, with IPv6 addresses in full.
-fn as_java_writes(host: &str) -> String {
+fn host_in_java_format(host: &str) -> String {
     if host.is_empty() {
-        return LOCAL.to_owned();
+        return DEFAULT_HOST.to_owned();
     }
 
-    // A zone would be lost.
+    // An IPv6 address with a zone (`%eth0`) stays as it is, because formatting would drop the zone.
     let address = parse_ip_address(host).filter(|_| !host.contains('%'));
     address.map_or_else(|| host.to_owned(), java_ip_address)
 }
@@ -103,13 +103,13 @@ pub(super) fn standalone(config: &Config, directory: Uuid) -> anyhow::Result<Vot
         .unwrap_or_else(|| own_host::canonical());
     Ok(Voter {
         directory,
-        host: as_java_writes(host),
+        host: host_in_java_format(host),
         port: endpoint.port,
     })
 }
 
 /// The control records of the snapshot 0-0: kraft.version 1, and the voters, if given.
-pub(super) fn control(
+pub(super) fn control_records(
     voters: Option<&BTreeMap<NodeId, Voter>>,
     listener: &str,
 ) -> Vec<records::ControlRecord> {

@@ -13,20 +13,20 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::fallback::Standby;
-use super::home::Home;
+use super::home::ObserverDir;
 use super::{Observer, PAUSE};
 use crate::inspection::clients::brokers;
 use crate::runtime::monitor::Monitor;
 
-const WAITING: &str = "Waiting for a broker to respond";
+const AWAITING_BROKER: &str = "Waiting for a broker to respond";
 /// The longest backoffs between two attempts: the controllers log each failed authentication.
-const PAUSE_MAX: Duration = Duration::from_secs(8);
-const LASTING_PAUSE_MAX: Duration = Duration::from_secs(60);
+const BACKOFF_MAX: Duration = Duration::from_secs(8);
+const LASTING_FAILURE_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 /// What stopped a request to a bootstrap server, ordered by how far the request came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Obstacle {
-    /// The port is no controller's, or needs other settings.
+enum DiscoveryError {
+    /// The port is not a controller's, or needs other security configs.
     WrongPort,
     NoResponse,
     /// The principal may not fetch the log.
@@ -45,7 +45,7 @@ async fn discover(
     servers: &[HostPort],
     must_fetch: bool,
     knows_id: bool,
-) -> Result<Cluster, (Obstacle, String)> {
+) -> Result<Cluster, (DiscoveryError, String)> {
     let mut calls = JoinSet::new();
     for server in servers {
         let settings = settings.clone();
@@ -55,7 +55,7 @@ async fn discover(
     }
 
     let mut reasons = Vec::new();
-    let mut furthest = Obstacle::WrongPort;
+    let mut furthest = DiscoveryError::WrongPort;
     while let Some(call) = calls.join_next().await {
         // After a panic in one call, another server may still respond.
         let Ok((outcome, server)) = call else {
@@ -64,8 +64,8 @@ async fn discover(
         let (obstacle, reason) = match outcome {
             Ok(Ok(cluster)) => return Ok(cluster),
             Ok(Err(refusal)) => refusal,
-            Err(error) if error.is_wrong_port => (Obstacle::WrongPort, error.text),
-            Err(error) => (Obstacle::NoResponse, error.text),
+            Err(error) if error.is_wrong_port => (DiscoveryError::WrongPort, error.text),
+            Err(error) => (DiscoveryError::NoResponse, error.text),
         };
         furthest = furthest.max(obstacle);
         reasons.push(format!("{server}: {reason}"));
@@ -80,7 +80,7 @@ async fn describe(
     mut connection: Connection,
     must_fetch: bool,
     knows_id: bool,
-) -> Result<Result<Cluster, (Obstacle, String)>, PeerError> {
+) -> Result<Result<Cluster, (DiscoveryError, String)>, PeerError> {
     const DENIED: ErrorCode = ErrorCode::ClusterAuthorizationFailed;
     const ALTER: &str = "ALTER on the cluster (with --cluster-id, ALTER is not needed)";
     let cluster = match connection.describe_cluster().await {
@@ -96,36 +96,36 @@ async fn describe(
             .is_ok_and(|response| response.error.code() == DENIED)
     {
         let (obstacle, rest) = if needs_alter {
-            (Obstacle::Denied, format!("and {ALTER}"))
+            (DiscoveryError::Denied, format!("and {ALTER}"))
         } else {
-            (Obstacle::FetchDenied, "on the cluster".to_owned())
+            (DiscoveryError::FetchDenied, "on the cluster".to_owned())
         };
         let why = format!("the principal lacks CLUSTER_ACTION {rest}");
         return Ok(Err((obstacle, why)));
     }
 
     Ok(cluster.map_err(|code| match code {
-        DENIED => (Obstacle::Denied, format!("the principal lacks {ALTER}")),
+        DENIED => (DiscoveryError::Denied, format!("the principal lacks {ALTER}")),
         ErrorCode::UnsupportedVersion => (
-            Obstacle::Unsupported,
+            DiscoveryError::Unsupported,
             format!(
                 "DescribeCluster failed with {code} (it needs metadata.version 3.7; with \
                  --cluster-id, the request is not needed)"
             ),
         ),
         _ => (
-            Obstacle::Rejected,
+            DiscoveryError::Rejected,
             format!("DescribeCluster failed with {code}; check the quorum with `kraftd quorum`"),
         ),
     }))
 }
 
 /// Doubles the backoff. It grows further if the failure is likely to last.
-fn next_pause(pause: Duration, is_lasting: bool) -> Duration {
+fn next_backoff(pause: Duration, is_lasting: bool) -> Duration {
     let longest = if is_lasting {
-        LASTING_PAUSE_MAX
+        LASTING_FAILURE_BACKOFF_MAX
     } else {
-        PAUSE_MAX
+        BACKOFF_MAX
     };
     longest.min(pause * 2)
 }
@@ -138,7 +138,7 @@ impl Observer {
             return Ok(());
         };
 
-        monitor.set_obstacle(Some(WAITING));
+        monitor.set_obstacle(Some(AWAITING_BROKER));
         let client = &entrance.client;
         let mut pause = PAUSE;
         let mut last = String::new();
@@ -150,14 +150,14 @@ impl Observer {
                 Err(failure) => failure,
             };
 
-            let why = format!("{WAITING}. {failure}");
+            let why = format!("{AWAITING_BROKER}. {failure}");
             if why != last {
                 tracing::warn!("{why}; trying again");
                 monitor.set_obstacle(Some(&why));
             }
 
             sleep(pause).await;
-            pause = next_pause(pause, failure.kind == FailureKind::Denied);
+            pause = next_backoff(pause, failure.kind == FailureKind::Denied);
             last = why;
         };
 
@@ -174,7 +174,7 @@ impl Observer {
     /// the log of a static quorum does not have its voters.
     pub(super) async fn find_cluster(
         &mut self,
-        home: &Home<'_>,
+        home: &ObserverDir<'_>,
         monitor: &Monitor,
         standby: Option<&Standby>,
         why_hidden: Option<Failure>,
@@ -184,7 +184,7 @@ impl Observer {
                 Some(standby) if !self.needs_log() => standby.set_obstacle(&why.text),
                 _ => return Err(why.into()),
             }
-            monitor.set_obstacle(Some(WAITING));
+            monitor.set_obstacle(Some(AWAITING_BROKER));
             return std::future::pending().await;
         }
 
@@ -197,7 +197,7 @@ impl Observer {
         if let Some(other) = self.cluster_id.as_ref().filter(|given| **given != id) {
             bail!("The controllers belong to cluster {id}, but --cluster-id is {other}");
         }
-        self.check_copy(stored.as_ref(), &id)?;
+        self.check_cluster_id(stored.as_ref(), &id)?;
 
         let servers = &mut self.client.config.quorum.bootstrap_servers;
         servers.extend(controllers);
@@ -215,7 +215,7 @@ impl Observer {
     /// inaccessible, while HTTP shows the brokers' metadata.
     async fn await_controller(
         &mut self,
-        home: &Home<'_>,
+        home: &ObserverDir<'_>,
         stored: Option<&String>,
         monitor: &Monitor,
         standby: Option<&Standby>,
@@ -240,8 +240,8 @@ impl Observer {
 
             // If the controllers only fail to respond and a local copy of the log exists, the
             // observer shows that copy instead of falling back to the brokers.
-            let is_closed = obstacle <= Obstacle::FetchDenied
-                && (obstacle != Obstacle::NoResponse || stored.is_none());
+            let is_closed = obstacle <= DiscoveryError::FetchDenied
+                && (obstacle != DiscoveryError::NoResponse || stored.is_none());
             if is_closed && attempts == 0 && standby.is_some() && self.needs_log() {
                 tracing::warn!("--follow and --rehearse are waiting for the metadata log: {why}");
             }
@@ -255,15 +255,15 @@ impl Observer {
             match (obstacle, known) {
                 _ if uses_standby && attempts == 0 => tracing::info!("{why}; trying again"),
                 _ if uses_standby => {}
-                (Obstacle::WrongPort, _) => bail!(FailureKind::Unreachable.with(why)),
-                (Obstacle::NoResponse, _) | (Obstacle::Rejected, None) if self.copies_once => {
+                (DiscoveryError::WrongPort, _) => bail!(FailureKind::Unreachable.with(why)),
+                (DiscoveryError::NoResponse, _) | (DiscoveryError::Rejected, None) if self.copies_once => {
                     bail!(FailureKind::Unreachable.with(why));
                 }
-                (Obstacle::Unsupported, None) if self.copies_once => {
+                (DiscoveryError::Unsupported, None) if self.copies_once => {
                     bail!(FailureKind::Rejected.with(why));
                 }
-                (Obstacle::FetchDenied, _) => bail!(FailureKind::Denied.with(why)),
-                (Obstacle::Denied, None) => bail!(FailureKind::Hidden.with(why)),
+                (DiscoveryError::FetchDenied, _) => bail!(FailureKind::Denied.with(why)),
+                (DiscoveryError::Denied, None) => bail!(FailureKind::Hidden.with(why)),
                 (_, Some(id)) => {
                     tracing::info!("{why}; continuing with the cluster id {id}");
                     return Ok((id.clone(), home.controllers()));
@@ -275,7 +275,7 @@ impl Observer {
             monitor.set_obstacle(Some(&why));
             attempts += 1;
             sleep(pause).await;
-            pause = next_pause(pause, uses_standby);
+            pause = next_backoff(pause, uses_standby);
         }
     }
 }

@@ -24,28 +24,28 @@ use kraftd_storage::snapshot::{self, SnapshotFile, SnapshotWriter};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-const RESPONSE_BYTES: i32 = 1 << 20;
+const FETCH_BYTES_MAX: i32 = 1 << 20;
 const SEGMENT_BYTES: u64 = 64 << 20;
 /// The maximum size of the copied log, and of each snapshot.
-const BYTES_MAX: u64 = 16 << 30;
+const COPY_BYTES_MAX: u64 = 16 << 30;
 /// How many epochs are tried for the snapshot at the start of the log.
 const TRIED_EPOCHS_MAX: usize = 100;
 /// The number of rounds of a search for the leader. The last one begins after Java controllers have
 /// had time for an election.
-const SEARCH_ROUNDS: usize = 3;
-const ROUND_TIME: Duration = Duration::from_millis(1_500);
+const LEADER_SEARCH_ROUNDS: usize = 3;
+const SEARCH_ROUND_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The replica key in the requests for a copy. The leader does not list such a reader as an
 /// observer.
-const READER: ReplicaKey = ReplicaKey {
+const NON_REPLICA_KEY: ReplicaKey = ReplicaKey {
     id: NodeId::NONE,
     directory: Uuid::nil(),
 };
 
-const OTHER_API: &str = "the response is for another API";
+const WRONG_API_ERROR: &str = "the response is for another API";
 
 /// What a copy is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum CopyPurpose {
     /// A command reads the newest snapshot and the log after it.
     State,
     /// A command reads the whole log and the snapshot before it.
@@ -55,20 +55,20 @@ pub(super) enum Purpose {
 }
 
 /// A connection to the leader.
-pub(super) struct Leader {
+pub(super) struct LeaderConnection {
     connection: Connection,
     cluster_id: String,
     epoch: Epoch,
-    purpose: Purpose,
+    purpose: CopyPurpose,
 }
 
-impl Leader {
+impl LeaderConnection {
     /// Connects to the first of `servers` that leads, else to the leader that one of them names.
     pub(super) async fn find(
         settings: &PeerSettings,
         servers: &[HostPort],
         cluster_id: &str,
-        purpose: Purpose,
+        purpose: CopyPurpose,
     ) -> Option<Self> {
         let mut attempts = JoinSet::new();
         let attempt = |to| Self::connect(settings.clone(), to, cluster_id.to_owned(), purpose);
@@ -78,7 +78,7 @@ impl Leader {
         }
 
         while let Some(outcome) = attempts.join_next().await {
-            // After a panic in one attempt, another server may still respond.
+            // If the task of one attempt has panicked, another server may still respond.
             match outcome.unwrap_or(Err(None)) {
                 Ok(leader) => return Some(leader),
                 // Only the first leader that a server names is tried.
@@ -98,7 +98,7 @@ impl Leader {
         settings: PeerSettings,
         to: HostPort,
         cluster_id: String,
-        purpose: Purpose,
+        purpose: CopyPurpose,
     ) -> Result<Self, Option<HostPort>> {
         let mut connection = Connection::open(&settings, &to).await.map_err(|_| None)?;
         let hint = connection.fetch_in(0).await.map_err(|_| None)?.hint;
@@ -123,29 +123,31 @@ impl Leader {
         let start = first.log_start;
         let end = Offset(first.high_watermark);
         if end <= Offset::ZERO || first.snapshot.is_some_and(|id| id.offset > end) {
-            return Err(failed("the leader does not know the high watermark yet"));
+            return Err(leader_error("the leader does not know the high watermark yet"));
         }
 
         // The copied log starts at `from`, after the snapshot `base`.
         let (from, base) = match first.snapshot {
             None => (Offset::ZERO, None),
-            Some(newest) if start >= newest.offset || self.purpose == Purpose::State => {
+            Some(newest) if start >= newest.offset || self.purpose == CopyPurpose::State => {
                 self.require_snapshot(dir, newest).await?;
                 (newest.offset, Some(newest))
             }
-            // A Fetch at offset 0 would get the snapshot again.
+            // The leader's log starts at offset 0, but a Fetch there would get the snapshot again,
+            // so start at offset 1.
             Some(_) if start == Offset::ZERO => (Offset(1), None),
-            Some(newest) => (start, Some(self.oldest_snapshot(dir, start, newest).await?)),
+            Some(newest) => (start, Some(self.copy_oldest_snapshot(dir, start, newest).await?)),
         };
         if let Some(newest) = first.snapshot
-            && self.purpose == Purpose::Node
+            && self.purpose == CopyPurpose::Node
             && base != Some(newest)
         {
             self.require_snapshot(dir, newest).await?;
         }
         self.copy_log(dir, from, base, end).await?;
 
-        // A log without this file would look like a lost vote.
+        // Write a `quorum-state` file, because a log without one would look as if the node had lost
+        // its vote.
         let state = QuorumState {
             epoch: self.epoch,
             ..QuorumState::default()
@@ -156,7 +158,7 @@ impl Leader {
 
     /// Finds and copies the leader's oldest snapshot. The leader does not name it, but its log
     /// starts where that snapshot ends.
-    async fn oldest_snapshot(
+    async fn copy_oldest_snapshot(
         &mut self,
         dir: &Path,
         offset: Offset,
@@ -172,7 +174,7 @@ impl Leader {
         }
 
         let why = format!("the leader has no snapshot at offset {offset}, where its log starts");
-        Err(failed(why))
+        Err(leader_error(why))
     }
 
     async fn copy_log(
@@ -183,7 +185,7 @@ impl Leader {
         end: Offset,
     ) -> Result<(), Failure> {
         let mut next = from;
-        let mut log = Log::new(dir);
+        let mut log = SegmentWriter::new(dir);
         let mut has_metadata = base.is_some_and(|id| id.offset > Offset::ZERO);
         while next < end {
             let epoch = match base {
@@ -191,7 +193,7 @@ impl Leader {
                 _ if next == Offset::ZERO => Epoch(0),
                 _ => self.epoch,
             };
-            let mut records = self.fetch(next, epoch, RESPONSE_BYTES).await?.records;
+            let mut records = self.fetch(next, epoch, FETCH_BYTES_MAX).await?.records;
 
             let before = next;
             while next < end
@@ -201,7 +203,7 @@ impl Leader {
                 match batch.base_offset() {
                     Offset::ZERO if is_first => {}
                     offset if offset != next => {
-                        return Err(failed(format!("offset {next} is missing")));
+                        return Err(leader_error(format!("offset {next} is missing")));
                     }
                     _ if is_first => write_empty_snapshot(dir, &batch)?,
                     _ => {}
@@ -214,13 +216,13 @@ impl Leader {
             log.flush()?;
             if next == before {
                 let why = format!("the leader sent no records from offset {next} on");
-                return Err(failed(why));
+                return Err(leader_error(why));
             }
         }
 
         if !has_metadata {
             let why = "the first leader has not committed any metadata yet";
-            return Err(failed(why));
+            return Err(leader_error(why));
         }
         log.finish(next)
     }
@@ -233,7 +235,7 @@ impl Leader {
     ) -> Result<FetchResponse, Failure> {
         let request = Request::Fetch(FetchRequest {
             cluster_id: Some(self.cluster_id.clone()),
-            replica: READER,
+            replica: NON_REPLICA_KEY,
             current_leader_epoch: self.epoch.0,
             fetch_offset: offset.0,
             last_fetched_epoch: last_epoch.0,
@@ -246,16 +248,16 @@ impl Leader {
         match self.call(request).await? {
             Response::Fetch(response) if response.error == RaftError::None => Ok(response),
             Response::Fetch(other) => {
-                Err(failed(format!("Fetch failed with {}", other.error.code())))
+                Err(leader_error(format!("Fetch failed with {}", other.error.code())))
             }
-            _ => Err(failed(OTHER_API)),
+            _ => Err(leader_error(WRONG_API_ERROR)),
         }
     }
 
     async fn require_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<(), Failure> {
         let exists = self.copy_snapshot(dir, id).await?;
         let missing = format!("the leader deleted its snapshot at offset {}", id.offset);
-        if exists { Ok(()) } else { Err(failed(missing)) }
+        if exists { Ok(()) } else { Err(leader_error(missing)) }
     }
 
     /// Copies the snapshot `id` into `dir`. Returns whether the leader has it.
@@ -265,35 +267,36 @@ impl Leader {
         loop {
             let request = Request::FetchSnapshot(FetchSnapshotRequest {
                 cluster_id: Some(self.cluster_id.clone()),
-                replica: READER,
+                replica: NON_REPLICA_KEY,
                 current_leader_epoch: self.epoch.0,
                 id,
                 position,
-                max_bytes: RESPONSE_BYTES,
+                max_bytes: FETCH_BYTES_MAX,
             });
             let Response::FetchSnapshot(response) = self.call(request).await? else {
-                return Err(failed(OTHER_API));
+                return Err(leader_error(WRONG_API_ERROR));
             };
 
             let slice = match (response.error.code(), response.slice) {
                 (ErrorCode::SnapshotNotFound, _) if position == 0 => return Ok(false),
                 (ErrorCode::None, Some(slice)) => slice,
-                (code, _) => return Err(failed(format!("FetchSnapshot failed with {code}"))),
+                (code, _) => return Err(leader_error(format!("FetchSnapshot failed with {code}"))),
             };
-            let is_too_large = slice.size.unsigned_abs() > BYTES_MAX;
+            let is_too_large = slice.size.unsigned_abs() > COPY_BYTES_MAX;
             if slice.position != position || slice.bytes.is_empty() || is_too_large {
-                return Err(failed("the leader sent an invalid part of a snapshot"));
+                return Err(leader_error("the leader sent an invalid part of a snapshot"));
             }
 
             position += slice.bytes.len() as i64;
             let mut file = begun.map_or_else(|| CopiedSnapshot::create(dir, id), Ok)?;
             file.append(&slice.bytes[..])?;
             if position >= slice.size {
-                if self.purpose == Purpose::Node {
+                if self.purpose == CopyPurpose::Node {
                     file.finish()?;
                     SnapshotFile::open(&snapshot::path(dir, id))?.verify()?;
                 } else {
-                    // The command verifies what it reads.
+                    // No fsync and no verification are needed here: the copy is temporary, and the
+                    // command verifies it while reading.
                     file.finish_unsynced()?;
                 }
                 return Ok(true);
@@ -304,21 +307,21 @@ impl Leader {
 
     async fn call(&mut self, request: Request) -> Result<Response, Failure> {
         let answer = self.connection.request(request).await;
-        match answer.map_err(|error| failed(error.text))? {
+        match answer.map_err(|error| leader_error(error.text))? {
             PeerAnswer::Raft(response) => Ok(response),
-            _ => Err(failed(OTHER_API)),
+            _ => Err(leader_error(WRONG_API_ERROR)),
         }
     }
 }
 
-/// Runs `search`, and restarts it after each [`ROUND_TIME`]: a frozen leader never responds, and
-/// the other voters soon name its successor. Returns `None` if all rounds time out, as on a very
-/// slow link.
-pub(super) async fn in_short_rounds<T, F: Future<Output = Option<T>>>(
+/// Runs `search`, and restarts it after each [`SEARCH_ROUND_TIMEOUT`]: a frozen leader never
+/// responds, and the other voters soon name its successor. Returns `None` if all rounds time out,
+/// as on a very slow link.
+pub(super) async fn retry_on_timeout<T, F: Future<Output = Option<T>>>(
     search: impl Fn() -> F,
 ) -> Option<T> {
-    for _ in 0..SEARCH_ROUNDS {
-        if let Ok(found) = timeout(ROUND_TIME, search()).await {
+    for _ in 0..LEADER_SEARCH_ROUNDS {
+        if let Ok(found) = timeout(SEARCH_ROUND_TIMEOUT, search()).await {
             return found;
         }
     }
@@ -329,7 +332,7 @@ pub(super) async fn in_short_rounds<T, F: Future<Output = Option<T>>>(
 fn next_batch(records: &mut Bytes) -> Result<Option<Batch>, Failure> {
     let verified = |batch: Batch| batch.verify_crc().map(|()| batch);
     let batch = Batch::take_from(records).and_then(|next| next.map(verified).transpose());
-    batch.map_err(|fault| failed(format!("the leader sent an invalid batch: {fault}")))
+    batch.map_err(|fault| leader_error(format!("the leader sent an invalid batch: {fault}")))
 }
 
 /// Writes an empty snapshot that ends before `next`. The record at offset 0 cannot be fetched if it
@@ -345,12 +348,12 @@ fn write_empty_snapshot(dir: &Path, next: &Batch) -> Result<(), Failure> {
 }
 
 /// The failure for a leader that did not send what a copy needs.
-fn failed(why: impl Into<String>) -> Failure {
+fn leader_error(why: impl Into<String>) -> Failure {
     FailureKind::Unreachable.with(why)
 }
 
-/// Divides the batches into segments.
-struct Log<'a> {
+/// Writes the fetched batches to segment files.
+struct SegmentWriter<'a> {
     dir: &'a Path,
     segment: Option<CopiedSegment>,
     /// The batches of the current response, which are written together.
@@ -359,7 +362,7 @@ struct Log<'a> {
     bytes: u64,
 }
 
-impl<'a> Log<'a> {
+impl<'a> SegmentWriter<'a> {
     const fn new(dir: &'a Path) -> Self {
         Self {
             dir,
@@ -370,7 +373,7 @@ impl<'a> Log<'a> {
     }
 
     fn append(&mut self, batch: &Batch) -> Result<(), Failure> {
-        if self.bytes > BYTES_MAX {
+        if self.bytes > COPY_BYTES_MAX {
             let dir = self.dir.display();
             let text = format!("cannot write to {dir}: the log is larger than 16 GiB");
             return Err(FailureKind::Invalid.with(text));
@@ -431,6 +434,6 @@ mod tests {
                 false => Some("successor"),
             }
         };
-        assert_eq!(in_short_rounds(search).await, Some("successor"));
+        assert_eq!(retry_on_timeout(search).await, Some("successor"));
     }
 }

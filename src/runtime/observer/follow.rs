@@ -1,4 +1,5 @@
-//! `--follow`: prints the feed, and remembers how far, for the next start.
+//! `observe --follow`: prints each metadata change, and saves the position so that the next start
+//! resumes there.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -15,11 +16,11 @@ use crate::inspection::history::feed::Event;
 use crate::inspection::source::events::{self, Span};
 use crate::inspection::source::live::Live;
 use crate::inspection::source::past::{self, At, Target};
-use crate::runtime::feed::Reader;
+use crate::runtime::feed::FeedReader;
 
 /// The file with the first offset whose events are not printed yet.
 const POSITION_FILE: &str = "kraftd-follow";
-const NOT_PRINTED: &str = "Cannot print the changes or save their offset";
+const PRINT_ERROR: &str = "Cannot print the changes or save their offset";
 
 /// Prints committed changes to stdout.
 #[derive(Clone, Debug)]
@@ -28,11 +29,11 @@ pub struct Follow {
     /// Only events after this time are printed.
     after_time: Option<Timestamp>,
     show_secrets: bool,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<FollowState>>,
 }
 
 #[derive(Debug)]
-struct State {
+struct FollowState {
     /// The first offset whose events are not printed yet. It is kept in memory, so that it survives
     /// a deletion of the directory.
     position: Option<Offset>,
@@ -43,7 +44,7 @@ struct State {
 /// one and `--from` gives no new position: that run may have printed records that were never
 /// committed. An observer of the quorum would replace those records, and neither retract their
 /// lines nor print the new ones.
-pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Result<()> {
+pub(super) fn delete_source_position(dir: &Path, follow: Option<&Follow>) -> anyhow::Result<()> {
     let path = dir.join(POSITION_FILE);
     let shown = path.display();
     if !path.exists() {
@@ -61,14 +62,15 @@ pub(super) fn forget_source(dir: &Path, follow: Option<&Follow>) -> anyhow::Resu
 }
 
 impl Follow {
-    /// The printing begins after `after`, else where the last run on the directory ended, else now.
+    /// Printing begins after the offset or time `after`. Without it, printing resumes where the
+    /// last run on the directory ended, or else begins now.
     pub fn new(after: Option<At>, show_secrets: bool) -> Self {
         let (after, after_time) = match after.unwrap_or(At::NEWEST).0 {
             Target::Newest => (None, None),
             Target::Offset(offset) => (Some(offset), None),
             Target::Time(time) => (None, Some(time)),
         };
-        let state = State {
+        let state = FollowState {
             position: after.map(Offset::next),
             error: None,
         };
@@ -80,8 +82,8 @@ impl Follow {
         }
     }
 
-    /// Starts the thread that prints; see [`Reader::spawn`]. The log in `dir` is committed at least
-    /// below `committed`.
+    /// Starts the thread that prints; see [`FeedReader::spawn`]. The log in `dir` is committed at
+    /// least below `committed`.
     pub(super) fn start(
         &self,
         dir: &Path,
@@ -109,9 +111,10 @@ impl Follow {
             bail!("{shown} has no offset: pass --from, or delete the file");
         }
 
-        // The source can replace records before the reader has saved a position.
+        // Remember the position now, because the source can replace records before the reader has
+        // saved one.
         self.lock().position = position;
-        let mut reader = Reader::new(live, position, self.show_secrets);
+        let mut reader = FeedReader::new(live, position, self.show_secrets);
         reader.read_ahead(committed)?;
 
         let follow = self.clone();
@@ -160,7 +163,7 @@ impl Follow {
 
     /// Prints the lines from offset `first` on again, the newest first, marked as taken back. The
     /// printing has ended, and the log in `dir` still has their records.
-    pub(super) fn take_back(&self, dir: &Path, first: Offset) -> anyhow::Result<()> {
+    pub(super) fn print_retractions(&self, dir: &Path, first: Offset) -> anyhow::Result<()> {
         let Some(position) = self.lock().position.filter(|next| *next > first) else {
             return Ok(());
         };
@@ -185,10 +188,10 @@ impl Follow {
         let saved =
             printed.and_then(|()| fs::write(dir.join(POSITION_FILE), format!("{:020}\n", first.0)));
         self.lock().position = Some(first);
-        saved.context(NOT_PRINTED)
+        saved.context(PRINT_ERROR)
     }
 
-    /// Rejects a start at an offset that the cluster, which has committed up to `end`, lacks.
+    /// Rejects a `--from` offset that is not below `end`, the end of the cluster's committed log.
     pub(super) fn check_start(&self, end: Offset) -> anyhow::Result<()> {
         match self.after {
             Some(after) if after >= end => Err(anyhow!(
@@ -203,12 +206,12 @@ impl Follow {
     pub(super) fn outcome(&self) -> anyhow::Result<()> {
         match &self.lock().error {
             Some(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            Some(error) => bail!("{NOT_PRINTED}: {error}"),
+            Some(error) => bail!("{PRINT_ERROR}: {error}"),
             None => bail!("Stopped: the feed panicked, which is a bug"),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, FollowState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -22,8 +22,8 @@ use crate::inspection::http::TOKEN_FILE;
 const MARKER_FILE: &str = "kraftd-observer";
 /// Where a log is downloaded, until it is complete.
 const DOWNLOAD_DIR: &str = "kraftd-download";
-/// Entries that do not count as content.
-const IGNORED: [&str; 3] = [".lock", "lost+found", TOKEN_FILE];
+/// The files that a directory may have and still count as empty.
+const IGNORED_FILES: [&str; 3] = [".lock", "lost+found", TOKEN_FILE];
 
 /// A random id far above those that operators and their tools give to nodes.
 pub(super) fn new_node_id() -> NodeId {
@@ -32,9 +32,9 @@ pub(super) fn new_node_id() -> NodeId {
 }
 
 /// A directory that is new, empty, or was made by an observer.
-pub(super) struct Home<'a>(&'a Path);
+pub(super) struct ObserverDir<'a>(&'a Path);
 
-impl<'a> Home<'a> {
+impl<'a> ObserverDir<'a> {
     /// Checks that an observer may use `dir`, and changes nothing. `foreign` are log directories of
     /// another node.
     pub(super) fn check(dir: &'a Path, foreign: &[PathBuf]) -> anyhow::Result<Self> {
@@ -45,8 +45,8 @@ impl<'a> Home<'a> {
             ))
         };
 
-        let real = resolve(dir);
-        let foreign: Vec<PathBuf> = foreign.iter().map(|other| resolve(other)).collect();
+        let real = real_path(dir);
+        let foreign: Vec<PathBuf> = foreign.iter().map(|other| real_path(other)).collect();
         let is_of_node =
             |dir: &&Path| foreign.iter().any(|other| other == dir) || is_formatted_for_node(dir);
         if let Some(owner) = real.ancestors().find(is_of_node) {
@@ -57,7 +57,7 @@ impl<'a> Home<'a> {
         }
 
         let is_ignored =
-            |entry: fs::DirEntry| IGNORED.iter().any(|name| entry.file_name() == *name);
+            |entry: fs::DirEntry| IGNORED_FILES.iter().any(|name| entry.file_name() == *name);
         let is_empty = match fs::read_dir(&real) {
             Ok(entries) => entries.flatten().all(is_ignored),
             Err(error) if error.kind() == io::ErrorKind::NotFound => true,
@@ -74,7 +74,7 @@ impl<'a> Home<'a> {
         Ok(MetaProperties::read(&self.0.join(META_PROPERTIES_FILE))?)
     }
 
-    /// The controllers of the last start.
+    /// The addresses of the controllers that the last run has saved in the marker file.
     pub(super) fn controllers(&self) -> Vec<HostPort> {
         let text = fs::read_to_string(self.0.join(MARKER_FILE)).unwrap_or_default();
         let parse = |line: &str| {
@@ -87,7 +87,8 @@ impl<'a> Home<'a> {
         text.lines().filter_map(parse).collect()
     }
 
-    /// Creates what is missing. Only the owner can enter a new directory: the log has secrets.
+    /// Creates the directory, its marker file, an empty log and `meta.properties`, as far as they
+    /// are missing. Only the owner can enter a new directory, because the log has secrets.
     pub(super) fn prepare(
         &self,
         cluster_id: &str,
@@ -98,7 +99,7 @@ impl<'a> Home<'a> {
             .recursive(true)
             .mode(0o700)
             .create(self.0);
-        created.map_err(|error| self.failed(&error))?;
+        created.map_err(|error| self.write_error(&error))?;
         let _lock = DirLock::acquire(self.0)?;
         self.discard_download();
 
@@ -108,7 +109,7 @@ impl<'a> Home<'a> {
         let marked = fs::write(self.0.join(MARKER_FILE), lines.collect::<String>());
         marked
             .and_then(|()| self.create_log())
-            .map_err(|error| self.failed(&error))?;
+            .map_err(|error| self.write_error(&error))?;
 
         if self.identity()?.is_some() {
             return Ok(());
@@ -123,7 +124,7 @@ impl<'a> Home<'a> {
         let removed = fs::remove_dir_all(self.0.join(PARTITION_DIR));
         removed
             .and_then(|()| self.create_log())
-            .map_err(|error| self.failed(&error))
+            .map_err(|error| self.write_error(&error))
     }
 
     /// Whether there is neither a record nor a snapshot.
@@ -133,7 +134,7 @@ impl<'a> Home<'a> {
 
     /// Whether a run with `--source` has written this log. Such a run stores neither the
     /// controllers' addresses nor a `quorum-state` file.
-    pub(super) fn is_of_source(&self) -> bool {
+    pub(super) fn was_copied_from_files(&self) -> bool {
         let state = self.0.join(PARTITION_DIR).join(QUORUM_STATE_FILE);
         !self.is_deleted() && !state.exists() && self.controllers().is_empty()
     }
@@ -149,16 +150,16 @@ impl<'a> Home<'a> {
         let new = self.0.join(DOWNLOAD_DIR);
         let partition = self.0.join(PARTITION_DIR);
         let created = fs::DirBuilder::new().mode(0o700).create(&new);
-        created.map_err(|error| self.failed(&error))?;
+        created.map_err(|error| self.write_error(&error))?;
         let written = write(&new).await.inspect_err(|_| self.discard_download())?;
 
         let moved = fs::remove_dir_all(&partition).and_then(|()| fs::rename(new, partition));
-        moved.map_err(|error| self.failed(&error))?;
+        moved.map_err(|error| self.write_error(&error))?;
         Ok(written)
     }
 
     fn discard_download(&self) {
-        // Usually there is no such directory.
+        // The error is ignored, because usually there is no unfinished download.
         let _ = fs::remove_dir_all(self.0.join(DOWNLOAD_DIR));
     }
 
@@ -175,7 +176,7 @@ impl<'a> Home<'a> {
         fs::write(partition.join(format!("{:020}.log", 0)), [])
     }
 
-    fn failed(&self, error: &io::Error) -> anyhow::Error {
+    fn write_error(&self, error: &io::Error) -> anyhow::Error {
         anyhow!("Cannot write to {}: {error}", self.0.display())
     }
 }
@@ -189,7 +190,7 @@ fn is_formatted_for_node(dir: &Path) -> bool {
 }
 
 /// The absolute path without links, also if its end does not exist yet.
-fn resolve(path: &Path) -> PathBuf {
+fn real_path(path: &Path) -> PathBuf {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
     let mut real = PathBuf::new();
     for part in absolute.components() {

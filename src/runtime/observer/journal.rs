@@ -16,13 +16,14 @@ use kraftd_storage::snapshot::SnapshotWriter;
 use tempfile::TempDir;
 
 /// The id of the snapshot with the first state. A log from offset 0 would claim the whole history.
-const START: OffsetAndEpoch = OffsetAndEpoch {
+const FIRST_SNAPSHOT_ID: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(1),
     epoch: Epoch(1),
 };
 const BATCH_RECORDS: usize = 2_000;
-/// After this time without changes, an empty record shows that the state has lasted.
-const IDLE_MS: u64 = 5_000;
+/// After this time without changes, the journal gets a no-op record, which shows that its state is
+/// still current.
+const NO_OP_INTERVAL_MS: u64 = 5_000;
 const JOURNAL_BYTES_MAX: u64 = 256 << 20;
 
 pub(super) struct Journal {
@@ -45,17 +46,17 @@ impl Journal {
         let dir = tempfile::tempdir_in(parent)
             .with_context(|| format!("Cannot write to {}", parent.display()))?;
 
-        let mut snapshot = SnapshotWriter::create(dir.path(), START, time, time, &[])?;
+        let mut snapshot = SnapshotWriter::create(dir.path(), FIRST_SNAPSHOT_ID, time, time, &[])?;
         for bytes in state {
             snapshot.push(&VersionedRecord::decode(&bytes)?)?;
         }
         snapshot.finish()?;
 
-        let segment = CopiedSegment::create(dir.path(), START.offset)?;
+        let segment = CopiedSegment::create(dir.path(), FIRST_SNAPSHOT_ID.offset)?;
         Ok(Self {
             dir,
             segment,
-            end: START.offset,
+            end: FIRST_SNAPSHOT_ID.offset,
             time,
         })
     }
@@ -73,13 +74,13 @@ impl Journal {
         mut records: Vec<Vec<u8>>,
         time: Timestamp,
     ) -> anyhow::Result<()> {
-        let needs_record = self.end == START.offset || age_ms(self.time, time) >= IDLE_MS;
+        let needs_record = self.end == FIRST_SNAPSHOT_ID.offset || age_ms(self.time, time) >= NO_OP_INTERVAL_MS;
         if records.is_empty() && needs_record {
             records.extend(Record::from(NoOpRecord::default()).at(0).encode());
         }
 
         for values in records.chunks(BATCH_RECORDS) {
-            let mut batch = BatchBuilder::data(self.end, START.epoch, time);
+            let mut batch = BatchBuilder::data(self.end, FIRST_SNAPSHOT_ID.epoch, time);
             for value in values {
                 batch.push(None, Some(value));
             }
@@ -94,9 +95,9 @@ impl Journal {
     pub(super) fn published(&self) -> PublishedState {
         PublishedState {
             end: self.end,
-            last_epoch: START.epoch,
+            last_epoch: FIRST_SNAPSHOT_ID.epoch,
             last_timestamp: self.time,
-            log_start: START.offset,
+            log_start: FIRST_SNAPSHOT_ID.offset,
             is_current: true,
             ..PublishedState::empty()
         }

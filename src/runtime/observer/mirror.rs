@@ -1,5 +1,5 @@
-//! Keeps a copy and its image equal to the log in the files of another node. The caller passes the
-//! time and does the waiting.
+//! Keeps a local copy of another node's metadata log, and its image, up to date by reading that
+//! node's files. The caller passes the time and does the waiting.
 
 use std::path::{Path, PathBuf};
 
@@ -20,8 +20,8 @@ use kraftd_storage::{MetaProperties, StorageFault};
 
 use crate::runtime::snapshot;
 
-/// The time between two surveys, which check the snapshots and the identity of the source.
-const SURVEY_MS: u64 = 2_000;
+/// The time between two rescans of the source, which check its snapshots and its cluster id.
+const RESCAN_INTERVAL_MS: u64 = 2_000;
 
 /// The files that a mirror reads, and their cluster.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ impl Original {
     /// The cluster of the files is unknown, or not the `given` one.
     pub fn identify(path: &Path, given: Option<&str>) -> Result<Self, Failure> {
         let location = Location::of(path);
-        let cluster_id = cluster_of(&location, given)?;
+        let cluster_id = read_cluster_id(&location, given)?;
         Ok(Self {
             location,
             cluster_id,
@@ -58,7 +58,7 @@ impl Original {
 }
 
 /// The id of the cluster whose log is at `source`.
-fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, Failure> {
+fn read_cluster_id(source: &Location, given: Option<&str>) -> Result<String, Failure> {
     let read = |root: &PathBuf| MetaProperties::read(&root.join(META_PROPERTIES_FILE));
     let found = source.root.as_ref().map(read).transpose()?.flatten();
     let path = source.partition.display();
@@ -81,9 +81,10 @@ fn cluster_of(source: &Location, given: Option<&str>) -> Result<String, Failure>
 pub enum Progress {
     /// The source has nothing new.
     None,
-    /// The source may have more at once.
+    /// The source may have more records, so poll again without waiting.
     Some,
-    /// The source has other records from this offset on: open the mirror again, up to there.
+    /// The source's records differ from the copy's from this offset on. The caller must open the
+    /// mirror again with this offset as `until`.
     Conflict(Offset),
     /// The directory of the copy was deleted.
     CopyDeleted,
@@ -98,11 +99,11 @@ pub struct Mirror {
     copy: LogCopy,
     image: CopyImage,
     retention: RetentionRules,
-    /// The quorum state of the node whose files are copied, at the last survey.
+    /// The quorum state of the node whose files are copied, at the last rescan.
     pub(super) quorum_state: Option<QuorumState>,
-    /// The size of the copy at the last survey.
+    /// The size of the copy at the last rescan.
     pub(super) copy_bytes: u64,
-    next_survey: Instant,
+    next_rescan: Instant,
     failed_snapshot: Option<OffsetAndEpoch>,
     /// Since when the next bytes of the source have not formed a valid batch.
     blocked_at: Option<Instant>,
@@ -131,7 +132,7 @@ impl Mirror {
             retention,
             quorum_state: None,
             copy_bytes: 0,
-            next_survey: Instant(0),
+            next_rescan: Instant(0),
             failed_snapshot: None,
             blocked_at: None,
             replaced_end: Offset::ZERO,
@@ -143,7 +144,7 @@ impl Mirror {
         self.copy.extent().end()
     }
 
-    pub(super) const fn incomplete(&self) -> Option<&SkippedRecords> {
+    pub(super) const fn skipped_records(&self) -> Option<&SkippedRecords> {
         self.image.0.skipped_records()
     }
 
@@ -166,12 +167,12 @@ impl Mirror {
 
     /// Copies the next batches. It can be repeated after an error.
     pub fn poll(&mut self, now: Now) -> Result<Progress, Failure> {
-        if self.tail.is_none() || now.instant >= self.next_survey {
+        if self.tail.is_none() || now.instant >= self.next_rescan {
             if self.copy.is_deleted() {
                 return Ok(Progress::CopyDeleted);
             }
-            self.survey(now.wall)?;
-            self.next_survey = now.instant.plus_ms(SURVEY_MS);
+            self.rescan_source(now.wall)?;
+            self.next_rescan = now.instant.plus_ms(RESCAN_INTERVAL_MS);
         }
 
         let Some((mut tail, mut comparison)) = self.tail.take() else {
@@ -197,7 +198,7 @@ impl Mirror {
         let since = self.blocked_at.unwrap_or(now);
         self.blocked_at = tail.is_at_invalid_bytes.then_some(since);
         self.tail = Some((tail, comparison));
-        if self.blocked_at.is_some_and(|at| now.since(at) > SURVEY_MS) {
+        if self.blocked_at.is_some_and(|at| now.since(at) > RESCAN_INTERVAL_MS) {
             let dir = self.source.dir().display();
             let text = format!("{dir} has a damaged or unfinished batch: see `kraftd fsck`");
             return Err(FailureKind::Unreadable.with(text));
@@ -205,10 +206,11 @@ impl Mirror {
         Ok(batches.first().map_or(Progress::None, |_| Progress::Some))
     }
 
-    /// Copies snapshots, and finds the place in the log.
-    fn survey(&mut self, now: Timestamp) -> Result<(), Failure> {
+    /// Checks the source's cluster id, copies its newest snapshot, and finds the segment from which
+    /// to continue reading.
+    fn rescan_source(&mut self, now: Timestamp) -> Result<(), Failure> {
         let dir = self.source.dir();
-        cluster_of(&self.source.location, Some(&self.source.cluster_id))?;
+        read_cluster_id(&self.source.location, Some(&self.source.cluster_id))?;
         let (snapshots, segments) = copy::list(dir)?;
         if let Ok(Some(state)) = quorum_state::read(&dir.join(QUORUM_STATE_FILE)) {
             self.quorum_state = Some(state);

@@ -34,11 +34,11 @@ use kraftd_storage::directory::{OpenedDirectories, PARTITION_DIR};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use self::download::{Leader, Purpose};
+use self::download::{LeaderConnection, CopyPurpose};
 pub use self::follow::Follow;
-use self::home::Home;
+use self::home::ObserverDir;
 pub use self::sickness::Entrance;
-use self::stall::Stall;
+use self::stall::StallDetector;
 use super::client::Client;
 use super::core::{Core, CoreSender, End};
 use super::monitor::Monitor;
@@ -77,7 +77,7 @@ pub struct Observer {
 }
 
 /// A node that runs on the core thread.
-struct Running {
+struct RunningNode {
     sender: CoreSender,
     ended: oneshot::Receiver<End>,
     peers: Arc<Peers>,
@@ -87,7 +87,7 @@ struct Running {
 }
 
 /// Why a node ends without a failure.
-enum Cause {
+enum StopReason {
     Stopped,
     Copied,
     Deleted,
@@ -111,9 +111,9 @@ impl Observer {
         }
 
         let dir = self.dir.clone();
-        let home = Home::check(&dir, &self.client.foreign_dirs)?;
-        if home.is_of_source() {
-            follow::forget_source(&dir, self.follow.as_ref())?;
+        let home = ObserverDir::check(&dir, &self.client.foreign_dirs)?;
+        if home.was_copied_from_files() {
+            follow::delete_source_position(&dir, self.follow.as_ref())?;
         }
 
         let config = &mut self.client.config;
@@ -163,10 +163,10 @@ impl Observer {
         Ok(monitor)
     }
 
-    /// Runs the node, and another one after the deletion of its directory.
+    /// Runs the observer's node, and starts it again whenever its directory is deleted.
     async fn follow_log<'a>(
         &'a self,
-        mut home: Home<'a>,
+        mut home: ObserverDir<'a>,
         mut process: Process,
         live: &Arc<Live>,
         monitor: &Monitor,
@@ -186,7 +186,8 @@ impl Observer {
                 match copied {
                     Ok(end) if self.copies_once => return Ok(Some(end.prev())),
                     Ok(end) => tracing::info!("Copied the leader's log up to offset {end}"),
-                    // The node waits for a leader, and explains why there is none.
+                    // Start the node even without a copy: it waits for a leader, and reports why
+                    // there is none.
                     Err(why) => tracing::info!("{NO_HISTORY}: {why:#}"),
                 }
             }
@@ -196,8 +197,8 @@ impl Observer {
             monitor.set_obstacle(Some("Waiting for a leader to send the metadata log"));
             let cause = self.supervise(running, &home, &mut process, live, monitor);
             match cause.await? {
-                Cause::Stopped => return Ok(None),
-                Cause::Copied => {
+                StopReason::Stopped => return Ok(None),
+                StopReason::Copied => {
                     let mut end = live.published().end;
                     if self.wants_history && live.published().log_start > Offset::ZERO {
                         match self.download(&home, cluster_id, false).await {
@@ -207,14 +208,15 @@ impl Observer {
                     }
                     return Ok(Some(end.prev()));
                 }
-                Cause::Deleted => {
+                StopReason::Deleted => {
                     tracing::warn!("{} was deleted; fetching the metadata again", dir.display())
                 }
             }
 
-            // The deletion may still be in progress.
+            // Wait before creating the directory again, because its deletion may still be in
+            // progress.
             sleep(PAUSE).await;
-            home = Home::check(dir, &self.client.foreign_dirs)?;
+            home = ObserverDir::check(dir, &self.client.foreign_dirs)?;
         }
     }
 
@@ -222,20 +224,20 @@ impl Observer {
     /// search for the leader does not wait for a frozen controller.
     async fn download(
         &self,
-        home: &Home<'_>,
+        home: &ObserverDir<'_>,
         cluster_id: &str,
         hurries: bool,
     ) -> anyhow::Result<Offset> {
         let servers = &self.client.config.quorum.bootstrap_servers;
         let purpose = match (self.copies_once, self.wants_history) {
-            (false, _) => Purpose::Node,
-            (true, true) => Purpose::History,
-            (true, false) => Purpose::State,
+            (false, _) => CopyPurpose::Node,
+            (true, true) => CopyPurpose::History,
+            (true, false) => CopyPurpose::State,
         };
-        let find = || Leader::find(&self.client.settings, servers, cluster_id, purpose);
+        let find = || LeaderConnection::find(&self.client.settings, servers, cluster_id, purpose);
 
         let leader = if hurries {
-            download::in_short_rounds(find).await
+            download::retry_on_timeout(find).await
         } else {
             find().await
         };
@@ -247,13 +249,13 @@ impl Observer {
 
     async fn open(
         &self,
-        home: &Home<'_>,
+        home: &ObserverDir<'_>,
         process: &Process,
         core: &CoreSender,
     ) -> anyhow::Result<OpenedDirectories> {
         tracing::info!("opening {}", self.dir.display());
 
-        // An observer has no vote to lose.
+        // The default recovery options are enough, because an observer has no vote to lose.
         let options = process::directories(&self.client.config, None, Default::default());
         let opened = match process::open(options.clone(), core, &process.thread).await? {
             Err(fault) if matches!(fault.kind, FaultKind::Damaged | FaultKind::Missing) => {
@@ -274,11 +276,11 @@ impl Observer {
 
     async fn start(
         &self,
-        home: &Home<'_>,
+        home: &ObserverDir<'_>,
         process: &Process,
         live: &Arc<Live>,
         monitor: &Monitor,
-    ) -> anyhow::Result<Running> {
+    ) -> anyhow::Result<RunningNode> {
         let config = &self.client.config;
         let (sender, messages) = CoreSender::new();
         let opened = self.open(home, process, &sender).await?;
@@ -336,7 +338,7 @@ impl Observer {
         };
         let readers = monitor.attach(config, &core, settings, peer_settings, report)?;
         let printed = self.start_readers(live, committed, &readers)?;
-        Ok(Running {
+        Ok(RunningNode {
             sender: core.sender.clone(),
             peers: Arc::clone(&core.peers),
             ended: process.thread.run(move || core.run(&messages)),
@@ -365,7 +367,7 @@ impl Observer {
     }
 
     /// Rejects a directory with the copy of another cluster than `id`.
-    fn check_copy(&self, stored: Option<&String>, id: &str) -> anyhow::Result<()> {
+    fn check_cluster_id(&self, stored: Option<&String>, id: &str) -> anyhow::Result<()> {
         if let Some(other) = stored.filter(|stored| *stored != id) {
             let dir = self.dir.display();
             bail!("{dir} has a copy of cluster {other}, not of {id}: pass another --dir");
@@ -376,16 +378,16 @@ impl Observer {
     /// Waits for a reason to end the node, and ends it.
     async fn supervise(
         &self,
-        mut node: Running,
-        home: &Home<'_>,
+        mut node: RunningNode,
+        home: &ObserverDir<'_>,
         process: &mut Process,
         live: &Live,
         monitor: &Monitor,
-    ) -> anyhow::Result<Cause> {
+    ) -> anyhow::Result<StopReason> {
         let mut commits = live.commits();
         let mut checks = tokio::time::interval(PAUSE);
         let mut is_current = false;
-        let mut stall = Stall::new(self.client.api_timeout);
+        let mut stall = StallDetector::new(self.client.api_timeout);
 
         let cause = loop {
             if !is_current && live.published().is_current {
@@ -398,24 +400,24 @@ impl Observer {
                     break Err(why);
                 }
                 if self.copies_once {
-                    break Ok(Cause::Copied);
+                    break Ok(StopReason::Copied);
                 }
             }
 
             let printed = async { Some(node.printed.as_mut()?.await) };
             tokio::select! {
-                _ = process.signals.stop.received() => break Ok(Cause::Stopped),
+                _ = process.signals.stop.received() => break Ok(StopReason::Stopped),
                 _ = process.signals.snapshot.recv() => {
                     node.sender.send(Event::SnapshotRequested);
                 }
                 _ = commits.changed(), if !is_current => {}
-                end = &mut node.ended => break cause_of(end.ok(), home),
+                end = &mut node.ended => break stop_reason(end.ok(), home),
                 Some(_) = printed => {
-                    break self.printing_outcome().map(|()| Cause::Stopped);
+                    break self.printing_outcome().map(|()| StopReason::Stopped);
                 }
                 _ = checks.tick() => {
                     if home.is_deleted() {
-                        break Ok(Cause::Deleted);
+                        break Ok(StopReason::Deleted);
                     }
                     match stall.check(&live.status(), &node.peers.status()) {
                         Some(why) if self.copies_once => {
@@ -435,13 +437,13 @@ impl Observer {
         if !node.ended.is_terminated() {
             let _ = process::stop(&node.sender, node.ended).await;
         }
-        await_lines(node.printed).await?;
+        await_printing_end(node.printed).await?;
         cause
     }
 }
 
 /// Waits for the end of the printing, which has been told to stop.
-async fn await_lines(printed: Option<oneshot::Receiver<()>>) -> anyhow::Result<()> {
+async fn await_printing_end(printed: Option<oneshot::Receiver<()>>) -> anyhow::Result<()> {
     if let Some(printed) = printed.filter(|printed| !printed.is_terminated())
         && timeout(PRINT_TIMEOUT, printed).await.is_err()
     {
@@ -451,9 +453,9 @@ async fn await_lines(printed: Option<oneshot::Receiver<()>>) -> anyhow::Result<(
 }
 
 /// Why the node ended by itself.
-fn cause_of(end: Option<End>, home: &Home<'_>) -> anyhow::Result<Cause> {
+fn stop_reason(end: Option<End>, home: &ObserverDir<'_>) -> anyhow::Result<StopReason> {
     match end {
-        _ if home.is_deleted() => Ok(Cause::Deleted),
+        _ if home.is_deleted() => Ok(StopReason::Deleted),
         Some(End::Halted { reason, .. }) => bail!("Stopped: {reason}"),
         _ => bail!("Stopped: the core thread ended, which is a bug"),
     }

@@ -16,7 +16,7 @@ use crate::inspection::source::live::Live;
 use crate::inspection::source::rehearsal::{self, silently};
 use crate::runtime::thread;
 
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts the thread of the rehearsal, which runs until the sender of `stop` is dropped. Must be
 /// called inside a tokio runtime.
@@ -27,7 +27,7 @@ pub(super) fn spawn(
 ) -> anyhow::Result<()> {
     let runtime = Handle::current();
     let run = move || {
-        let mut running: Option<Running> = None;
+        let mut running: Option<LiveRehearsal> = None;
         while stop.has_changed().is_ok() {
             let published = live.published();
             let log = running.as_ref().map(|running| &running.log);
@@ -41,7 +41,7 @@ pub(super) fn spawn(
             let stepped = match &mut running {
                 _ if !published.is_current => Ok(()),
                 Some(running) => running.catch_up(&published),
-                None => Running::new(&live, &published, &settings).map(|new| running = Some(new)),
+                None => LiveRehearsal::new(&live, &published, &settings).map(|new| running = Some(new)),
             };
             drop(published);
             if let Err(why) = stepped {
@@ -53,19 +53,19 @@ pub(super) fn spawn(
                 running.log_findings();
                 live.set_rehearsed(Some(running.rehearsal.report.counts));
             }
-            let _ = runtime.block_on(async { timeout(PAUSE, stop.changed()).await });
+            let _ = runtime.block_on(async { timeout(POLL_INTERVAL, stop.changed()).await });
         }
     };
 
     thread::spawn("kraftd-rehearse", run).context("Cannot start a thread for the rehearsal")
 }
 
-struct Running {
+struct LiveRehearsal {
     rehearsal: Rehearsal,
     log: LogFollower,
 }
 
-impl Running {
+impl LiveRehearsal {
     fn new(live: &Live, published: &PublishedState, settings: &Settings) -> anyhow::Result<Self> {
         let read = |last| rehearsal::read(live.dir(), last, settings, &mut |_, _| ());
         // The node may publish records before they are in its files.

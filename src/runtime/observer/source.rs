@@ -22,7 +22,7 @@ use kraftd_storage::reader::Source;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::home::{self, Home};
+use super::home::{self, ObserverDir};
 use super::mirror::{Mirror, Original, Progress};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
 use crate::inspection::source::live::Live;
@@ -31,13 +31,13 @@ use crate::runtime::monitor::Monitor;
 use crate::runtime::parts;
 use crate::runtime::process::Process;
 
-const PANIC: &str = "Stopped: the copy of the log panicked, which is a bug";
+const PANIC_MESSAGE: &str = "Stopped: the copy of the log panicked, which is a bug";
 
 /// The interval between two reads at the end of the log.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Polls a mirror on the core thread, and publishes its image and status.
-struct Publisher {
+struct MirrorPublisher {
     mirror: Mirror,
     live: Arc<Live>,
     clock: Clock,
@@ -72,7 +72,7 @@ fn has_log(path: &Path) -> anyhow::Result<bool> {
     Err(fault.into())
 }
 
-impl Publisher {
+impl MirrorPublisher {
     /// Runs until `stop` closes, or returns the offset of a conflict.
     fn run(mut self, stop: &Receiver<()>) -> Option<Offset> {
         loop {
@@ -83,7 +83,7 @@ impl Publisher {
                 Ok(Progress::Conflict(offset)) => return Some(offset),
                 Ok(Progress::CopyDeleted) => return Some(Mirror::ALL),
                 Ok(Progress::Some) => Duration::ZERO,
-                Ok(Progress::None) => POLL,
+                Ok(Progress::None) => POLL_INTERVAL,
                 Err(_) => PAUSE,
             };
 
@@ -127,7 +127,7 @@ impl Publisher {
         (status.at, status.uptime_ms) = (now.wall, now.instant.0);
         (status.log_start, status.log_end) = (new.log_start, new.end);
         status.log_end_epoch = new.last_epoch;
-        status.skipped_records = self.mirror.incomplete().cloned();
+        status.skipped_records = self.mirror.skipped_records().cloned();
         status.log_bytes = self.mirror.copy_bytes;
         if let Some(quorum) = &self.mirror.quorum_state {
             (status.leader, status.epoch) = (quorum.leader, quorum.epoch);
@@ -170,9 +170,10 @@ impl Observer {
 
     pub(super) async fn mirror(&self, path: &Path, mut process: Process) -> anyhow::Result<()> {
         let config = &self.client.config;
-        // The token must not end up in a directory of the node.
+        // Check `--dir` before the HTTP server starts, so that its token is never written to a
+        // directory of the source node.
         let foreign = [&self.client.foreign_dirs[..], &[path.to_path_buf()]].concat();
-        Home::check(&self.dir, &foreign)?;
+        ObserverDir::check(&self.dir, &foreign)?;
         let monitor = self.start_monitor()?;
         let source = tokio::select! {
             _ = process.signals.stop.received() => return Ok(()),
@@ -182,10 +183,10 @@ impl Observer {
         let own = source.root().to_path_buf();
         let cluster_id = source.cluster_id.clone();
         let foreign = [&self.client.foreign_dirs[..], &[own]].concat();
-        let home = Home::check(&self.dir, &foreign)?;
+        let home = ObserverDir::check(&self.dir, &foreign)?;
         let known = home.identity()?;
         let stored_id = known.as_ref().and_then(|known| known.cluster_id.as_ref());
-        self.check_copy(stored_id, &cluster_id)?;
+        self.check_cluster_id(stored_id, &cluster_id)?;
         let node_id = known.and_then(|known| known.node_id);
         let node_id = node_id.unwrap_or_else(home::new_node_id);
         let settings = Arc::new(parts::settings(config, &cluster_id));
@@ -213,9 +214,9 @@ impl Observer {
             let source = source.clone();
             let retention = parts::retention(config);
             let open = move || Mirror::open(source, &dir, end, retention);
-            let opened = process.thread.run(open).await.map_err(|_| anyhow!(PANIC))?;
+            let opened = process.thread.run(open).await.map_err(|_| anyhow!(PANIC_MESSAGE))?;
 
-            let mut publisher = Publisher {
+            let mut publisher = MirrorPublisher {
                 mirror: opened?,
                 live: Arc::new(live),
                 clock: process.clock,
@@ -237,7 +238,7 @@ impl Observer {
     /// Runs until a stop, or returns the offset from which the source has other records.
     async fn run_mirror(
         &self,
-        publisher: Publisher,
+        publisher: MirrorPublisher,
         readers: watch::Sender<()>,
         mut checks_start: bool,
         process: &mut Process,
@@ -262,7 +263,7 @@ impl Observer {
             tokio::select! {
                 _ = process.signals.stop.received() => break None,
                 _ = commits.changed(), if !is_current => {}
-                end = &mut ended => break end.map_err(|_| anyhow!(PANIC))?,
+                end = &mut ended => break end.map_err(|_| anyhow!(PANIC_MESSAGE))?,
                 Some(_) = has_printed => return self.printing_outcome().map(|()| None),
             }
         };
@@ -272,7 +273,7 @@ impl Observer {
             if conflict.is_some() {
                 tracing::warn!("{} was deleted; copying the log again", self.dir.display());
             }
-            return super::await_lines(printed).await.map(|()| conflict);
+            return super::await_printing_end(printed).await.map(|()| conflict);
         };
 
         tracing::warn!("The metadata log of --source was rewritten from offset {offset} on");
@@ -284,13 +285,13 @@ impl Observer {
         let dir = self.dir.clone();
         let mut done = process.thread.run(move || {
             let _ = printed.blocking_recv();
-            follow.take_back(&dir, offset)
+            follow.print_retractions(&dir, offset)
         });
         tokio::select! {
-            done = &mut done => done.map_err(|_| anyhow!(PANIC))?.map(|()| conflict),
+            done = &mut done => done.map_err(|_| anyhow!(PANIC_MESSAGE))?.map(|()| conflict),
             _ = process.signals.stop.received() => match timeout(PRINT_TIMEOUT, done).await {
                 Ok(_) => Ok(None),
-                // The core thread waits for the reader of stdout.
+                // Exit at once, because the core thread is blocked until someone reads stdout.
                 Err(_) => crate::runtime::stderr::exit(1),
             }
         }

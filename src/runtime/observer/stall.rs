@@ -9,25 +9,27 @@ use kraftd_network::client::PeerStatus;
 
 use crate::runtime::clock::milliseconds;
 
-/// How long an observer may get nothing, unless `default.api.timeout.ms` is set.
-const LIMIT: Duration = Duration::from_secs(10);
-/// The replay of a fetched log shows no progress, so it may take this multiple of the limit.
-const REPLAY_FACTOR: u64 = 6;
+/// How long an observer may make no progress before that is reported, unless
+/// `default.api.timeout.ms` is set.
+const DEFAULT_STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Replaying a fetched log shows no progress, so it may take this multiple of the stall timeout.
+const REPLAY_TIMEOUT_FACTOR: u64 = 6;
 
 /// Watches an observer until it has caught up.
-pub(super) struct Stall {
+pub(super) struct StallDetector {
     limit_ms: u64,
-    /// The end of the committed log and the download at their last change, and the uptime then.
+    /// The end of the committed log and the progress of the snapshot download, with the node's
+    /// uptime when either last changed.
     progress: Option<((Offset, Option<DownloadProgress>), u64)>,
     /// The most bytes of an incomplete response since the last progress. Only more bytes count as
     /// progress.
     partial_bytes: usize,
 }
 
-impl Stall {
+impl StallDetector {
     pub(super) fn new(limit: Option<Duration>) -> Self {
         Self {
-            limit_ms: milliseconds(limit.unwrap_or(LIMIT)),
+            limit_ms: milliseconds(limit.unwrap_or(DEFAULT_STALL_TIMEOUT)),
             progress: None,
             partial_bytes: 0,
         }
@@ -49,7 +51,8 @@ impl Stall {
             (self.partial_bytes, self.progress) = (partial_bytes, None);
         }
 
-        // The core thread publishes the first status.
+        // The timeout does not run while the node loads a snapshot, or before the core thread has
+        // published its first status.
         let is_busy = status.role == RoleName::Unreported
             || status.download == Some(DownloadProgress::Loading);
         let since = match self.progress {
@@ -66,7 +69,7 @@ impl Stall {
             None
         };
         let may_replay = leader.is_some() && committed.is_some_and(|end| end <= status.log_end);
-        let limits = if may_replay { REPLAY_FACTOR } else { 1 };
+        let limits = if may_replay { REPLAY_TIMEOUT_FACTOR } else { 1 };
         if ms < self.limit_ms.saturating_mul(limits) {
             return None;
         }

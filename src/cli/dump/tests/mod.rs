@@ -10,7 +10,7 @@ use kraftd_core::records::{
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 use serde_json::{Value, json};
 
-use super::args::{Offsets, Type};
+use super::args::{OffsetRange, Type};
 use super::*;
 
 fn fixture(name: &str) -> PathBuf {
@@ -191,7 +191,7 @@ fn offsets_types_and_topics_select_records() {
     one.topic = Some("b".into());
     assert_eq!(lines(one).len(), 2);
     for bad in ["x..1", "3..1", "-1..", ""] {
-        assert!(bad.is_empty() || bad.parse::<Offsets>().is_err(), "{bad}");
+        assert!(bad.is_empty() || bad.parse::<OffsetRange>().is_err(), "{bad}");
     }
     assert!("LEADERCHANGE".parse::<Type>().is_ok());
     assert!("nothing".parse::<Type>().is_err());
@@ -278,7 +278,7 @@ fn unreadable_record_is_printed_with_details() {
         ..args(&path)
     };
     let (code, out, _) = dumped(&verify);
-    assert_eq!(code, FOUND, "{out}");
+    assert_eq!(code, EXIT_FINDINGS, "{out}");
     assert!(
         out.contains("not sound, 2 batches, 5 records, 3 findings"),
         "{out}"
@@ -319,7 +319,7 @@ fn damage_is_printed_between_batches() {
         ..args(&path)
     };
     let (code, out, _) = dumped(&verify);
-    assert_eq!(code, FOUND);
+    assert_eq!(code, EXIT_FINDINGS);
     let verdict: Value = serde_json::from_str(&out).unwrap();
     assert_eq!(verdict["findings"][0]["kind"], "torn");
     assert_eq!(verdict["batches"], 2);

@@ -89,7 +89,7 @@ fn rehearse(dir: &Path) -> String {
 fn copy(dir: &Path) -> String {
     let source = Original::identify(dir, Some("cluster")).unwrap();
     let mirror = Mirror::open(source, dir, Mirror::ALL, Default::default());
-    skips(mirror.unwrap().incomplete().cloned())
+    skips(mirror.unwrap().skipped_records().cloned())
 }
 
 #[test]
