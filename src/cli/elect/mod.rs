@@ -1,7 +1,7 @@
 //! `kraftd elect`: for each partition without a leader, elects the replica with the most complete
 //! log.
 
-mod saved;
+mod restore_file;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -19,7 +19,7 @@ use kraftd_diagnosis::elect::{
 use kraftd_diagnosis::{ClusterFacts, Counts, MinIsrDefaults, PartitionName, Scope, Subject};
 use kraftd_network::client::peer::{Changes, Connection};
 
-use self::saved::RestoreFile;
+use self::restore_file::RestoreFile;
 use super::addresses::FetchArgs;
 use super::network::with_client;
 use super::past::Past;
@@ -104,7 +104,7 @@ pub(super) struct ElectArgs {
 pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     let file = args.file.display().to_string();
     let path = std::path::absolute(&args.file).with_context(|| file.clone())?;
-    let _lock = args.execute.then(|| saved::lock(&path)).transpose()?;
+    let _lock = args.execute.then(|| restore_file::lock(&path)).transpose()?;
 
     let remote = Remote::new(&args.fetch);
     let mut past = load_active_metadata(&remote, true)?;

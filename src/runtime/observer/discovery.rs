@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::fallback::Standby;
-use super::home::ObserverDir;
+use super::directory::ObserverDir;
 use super::{Observer, PAUSE};
 use crate::inspection::clients::brokers;
 use crate::runtime::monitor::Monitor;

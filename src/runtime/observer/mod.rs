@@ -1,11 +1,11 @@
 //! Runs a node that only follows the log: without listeners, and with an id and a directory of its
 //! own. Its data is only a copy, so it fetches a damaged or deleted directory again.
 
+mod directory;
 mod discovery;
 mod download;
 mod fallback;
 mod follow;
-mod home;
 mod journal;
 pub mod mirror;
 mod rehearse;
@@ -36,7 +36,7 @@ use tokio::time::{sleep, timeout};
 
 use self::download::{LeaderConnection, CopyPurpose};
 pub use self::follow::Follow;
-use self::home::ObserverDir;
+use self::directory::ObserverDir;
 pub use self::sickness::Entrance;
 use self::stall::StallDetector;
 use super::client::Client;
@@ -120,7 +120,7 @@ impl Observer {
         (config.log_dirs, config.metadata_log_dir) = (vec![dir.clone()], dir.clone());
         if !self.copies_once {
             let known = home.identity()?.and_then(|identity| identity.node_id);
-            config.node_id = known.unwrap_or_else(home::new_node_id);
+            config.node_id = known.unwrap_or_else(directory::new_node_id);
         }
 
         let monitor = self.start_monitor()?;

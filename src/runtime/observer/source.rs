@@ -22,7 +22,7 @@ use kraftd_storage::reader::Source;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::home::{self, ObserverDir};
+use super::directory::{self, ObserverDir};
 use super::mirror::{Mirror, Original, Progress};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
 use crate::inspection::source::live::Live;
@@ -188,7 +188,7 @@ impl Observer {
         let stored_id = known.as_ref().and_then(|known| known.cluster_id.as_ref());
         self.check_cluster_id(stored_id, &cluster_id)?;
         let node_id = known.and_then(|known| known.node_id);
-        let node_id = node_id.unwrap_or_else(home::new_node_id);
+        let node_id = node_id.unwrap_or_else(directory::new_node_id);
         let settings = Arc::new(parts::settings(config, &cluster_id));
 
         let version = crate::version::VERSION;
