@@ -12,7 +12,7 @@ use kraftd_diagnosis::Severity;
 use kraftd_diagnosis::access::{self, ClientIntent, Operation, Question, Resource};
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, CollectOptions};
+use super::collect::{CollectOptions, Collector};
 use super::report;
 use super::terminal::Text;
 use crate::inspection::source::observation::{Doubt, Observation};

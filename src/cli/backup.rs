@@ -111,7 +111,10 @@ pub(super) fn run(args: &BackupArgs) -> anyhow::Result<ExitCode> {
 
 /// Rejects invalid arguments before any work.
 fn check_arguments(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> {
-    source.map(path::reject_stdio).transpose().context("SOURCE")?;
+    source
+        .map(path::reject_stdio)
+        .transpose()
+        .context("SOURCE")?;
 
     let is_stdout = path::is_stdio(file);
     if is_stdout && STDOUT.is_terminal {
@@ -163,7 +166,11 @@ fn write_to_stdout(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(
 }
 
 /// Writes the backup to `file`. Returns the cluster id and the metadata in the file.
-fn write_to_file(origin: &Origin, cluster_id: Option<&str>, file: &Path) -> anyhow::Result<(String, Past)> {
+fn write_to_file(
+    origin: &Origin,
+    cluster_id: Option<&str>,
+    file: &Path,
+) -> anyhow::Result<(String, Past)> {
     let past = past::load(origin, None)?;
     past::print_notes(&past);
     if past.lacks_records {

@@ -18,10 +18,10 @@ use kraftd_network::client::brokers::{answering_brokers, closed_brokers};
 use serde_json::json;
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, Extent, CollectOptions, denial_finding, findings_of_quorum, now};
+use super::collect::{CollectOptions, Collector, Extent, denial_finding, findings_of_quorum, now};
 use super::report;
 use super::terminal::Text;
-use super::wait::{self, TimeLimit, RetryTimer};
+use super::wait::{self, RetryTimer, TimeLimit};
 use crate::inspection::source::observation::Observation;
 
 /// The keys of `--json`, for `kraftd help json`.
@@ -230,7 +230,10 @@ fn check_once(args: &CanStopArgs, collector: &mut Collector<'_>) -> Result<Answe
 /// The fenced brokers that are to stop and may still serve clients, but that this command has not
 /// queried. A broker is left out if an active one has taken over its address, and would answer in
 /// its place.
-fn unqueried_fenced_brokers<'a>(seen: &'a Observation, answer: &Answer) -> impl Iterator<Item = &'a Broker> {
+fn unqueried_fenced_brokers<'a>(
+    seen: &'a Observation,
+    answer: &Answer,
+) -> impl Iterator<Item = &'a Broker> {
     let image = seen.image();
     let is_unasked = |broker: &&Broker| {
         let facts = seen.cluster.brokers.get(&broker.id);

@@ -70,7 +70,8 @@ pub(super) fn break_line(line: &str, first_width: usize, later_width: usize) -> 
 
 /// Removes the spaces that separate `text` from the next cell or word, but not a cell's padding.
 fn without_gap(text: &str) -> &str {
-    text.strip_suffix(COLUMN_GAP).unwrap_or_else(|| text.trim_end())
+    text.strip_suffix(COLUMN_GAP)
+        .unwrap_or_else(|| text.trim_end())
 }
 
 /// Splits `line` into words, each with the spaces after it. The indentation belongs to the first

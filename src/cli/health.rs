@@ -68,7 +68,10 @@ fn request_health(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::
     let variable = container::property_from_env(HTTP_LISTENER);
     let (source, listener) = match (&args.http, &variable) {
         (None, Some(listener)) => ("KAFKA_KRAFTD_HTTP_LISTENER", listener.as_str()),
-        (http, _) => ("--http", http.as_deref().unwrap_or(observe::DEFAULT_HTTP_ADDRESS)),
+        (http, _) => (
+            "--http",
+            http.as_deref().unwrap_or(observe::DEFAULT_HTTP_ADDRESS),
+        ),
     };
     let (address, is_https) = Probe::address(listener).with_context(|| {
         format!("{source}: '{listener}' is not [http://|https://]HOST:PORT, such as [::1]:9404")
@@ -93,7 +96,10 @@ fn request_health(args: &HealthArgs, check: &str) -> anyhow::Result<serde_json::
     let examine = Port::examine(&address, &own, PORT_PROBE_TIMEOUT);
     let port = (!is_silent).then(|| network::block_on(examine).ok().flatten());
 
-    let message = match port.flatten().and_then(|port| diagnose_wrong_port(&port, is_https)) {
+    let message = match port
+        .flatten()
+        .and_then(|port| diagnose_wrong_port(&port, is_https))
+    {
         Some((what, remedy)) => format!("{address}: {what}: set {source} to {remedy}"),
         None => format!("{error:#}; {}", fix_for(&error)),
     };

@@ -41,7 +41,11 @@ fn wrap_json_help(text: &str, width: usize) -> String {
 
     let joined = text.replace(&format!("\n{:MEANING_COLUMN$}", ""), " ");
     let lines = joined.lines().map(|line| {
-        let indent = if line.starts_with(' ') { MEANING_COLUMN } else { 0 };
+        let indent = if line.starts_with(' ') {
+            MEANING_COLUMN
+        } else {
+            0
+        };
         fit::wrap(line, indent, width) + "\n"
     });
     lines.collect()
@@ -352,7 +356,11 @@ mod tests {
             let text = help_text(&words, Cli::command()).unwrap();
             assert!(text.contains(&format!("Usage: kraftd {name}")), "{text}");
         }
-        assert!(help_text(&[], Cli::command()).unwrap().contains("Usage: kraftd"));
+        assert!(
+            help_text(&[], Cli::command())
+                .unwrap()
+                .contains("Usage: kraftd")
+        );
         assert!(help_text(&["nonsense".to_owned()], Cli::command()).is_err());
     }
 }

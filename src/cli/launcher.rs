@@ -125,7 +125,9 @@ fn ignored_options_notice(options: &Options) -> String {
 
     let names = options.words().filter_map(|word| word.split('=').next());
     let names = names.filter(|name| match name.strip_prefix("-D") {
-        Some(name) => !KNOWN_PROPERTY_PREFIXES.iter().any(|start| name.starts_with(start)),
+        Some(name) => !KNOWN_PROPERTY_PREFIXES
+            .iter()
+            .any(|start| name.starts_with(start)),
         None => name.starts_with('@') || name.starts_with("-agent"),
     });
 

@@ -359,7 +359,10 @@ mod tests {
             (None, Some("a=b=c")),
             (None, Some("kraftd[span]=info")),
         ] {
-            assert!(parse_log_levels(level, environment).is_err(), "{environment:?}");
+            assert!(
+                parse_log_levels(level, environment).is_err(),
+                "{environment:?}"
+            );
         }
     }
 
@@ -450,7 +453,10 @@ mod tests {
 
     #[test]
     fn levels_and_lines_name_modules_without_their_part() {
-        let (text, json) = (lines_of_the_parts(KafkaLogFormat), lines_of_the_parts(JsonLogFormat));
+        let (text, json) = (
+            lines_of_the_parts(KafkaLogFormat),
+            lines_of_the_parts(JsonLogFormat),
+        );
         let expected = [
             ("shown (raft)", "kraftd::raft::log"),
             ("shown (server)", "kraftd::server::peer"),

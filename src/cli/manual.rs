@@ -29,7 +29,10 @@ pub(super) fn print_completions(args: &CompletionsArgs, mut program: Command) ->
     report::print(|out| out.write_all(&script))
 }
 
-pub(super) fn write_man_pages(ManArgs { dir }: &ManArgs, program: Command) -> anyhow::Result<ExitCode> {
+pub(super) fn write_man_pages(
+    ManArgs { dir }: &ManArgs,
+    program: Command,
+) -> anyhow::Result<ExitCode> {
     let write_pages = || -> std::io::Result<()> {
         std::fs::create_dir_all(dir)?;
 

@@ -16,7 +16,7 @@ use kraftd_diagnosis::stop::silent_and_unseen_brokers;
 use regex::Regex;
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, CollectOptions};
+use super::collect::{CollectOptions, Collector};
 use super::remote::Remote;
 use super::terminal::Text;
 use super::{network, new_file, path, report, timeout};
@@ -124,7 +124,10 @@ fn why_incomplete(args: &PlanArgs, seen: &Observation) -> Option<String> {
 }
 
 /// Queries the disk space of the brokers. Also returns a warning if a broker does not report it.
-fn query_disk_space(remote: &Remote, seen: &Observation) -> anyhow::Result<(DiskSpace, Option<String>)> {
+fn query_disk_space(
+    remote: &Remote,
+    seen: &Observation,
+) -> anyhow::Result<(DiskSpace, Option<String>)> {
     let Some(brokers) = remote.brokers()? else {
         return Ok(Default::default());
     };
@@ -213,7 +216,11 @@ fn save_and_print(args: &PlanArgs, plan: &Plan<'_>, summary: &str) -> anyhow::Re
     Ok(printed)
 }
 
-fn write_plan_json(out: &mut dyn Write, moves: &[Reassignment<'_>], is_inverse: bool) -> io::Result<()> {
+fn write_plan_json(
+    out: &mut dyn Write,
+    moves: &[Reassignment<'_>],
+    is_inverse: bool,
+) -> io::Result<()> {
     write!(out, "{{\"version\":1,\"partitions\":[")?;
     for (at, planned) in moves.iter().enumerate() {
         let partition = &planned.partition;

@@ -92,8 +92,8 @@ fn protections_of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
             .map(|found| format!(" {} {}", found.text, found.advice));
         let text = format!("the voters are unknown.{}", String::from_iter(why));
 
-        let is_denied =
-            collect::is_client_rejected(&facts.answers) || collect::denial_finding(&facts).is_some();
+        let is_denied = collect::is_client_rejected(&facts.answers)
+            || collect::denial_finding(&facts).is_some();
         let kind = if is_denied {
             FailureKind::Denied
         } else {
@@ -105,7 +105,11 @@ fn protections_of_cluster(remote: &Remote) -> anyhow::Result<ProtectionTable> {
 }
 
 /// The protections that a controller would have with this `server.properties`.
-fn protections_of_config(file: &Path, fetch: &FetchArgs, remote: &Remote) -> anyhow::Result<ProtectionTable> {
+fn protections_of_config(
+    file: &Path,
+    fetch: &FetchArgs,
+    remote: &Remote,
+) -> anyhow::Result<ProtectionTable> {
     let (loaded, logins) = configuration::load(file, &[]).map_err(|findings| {
         let refusals = findings.into_iter().filter(Finding::refuses);
         let lines = String::from_iter(refusals.map(|found| format!("\n  {found}")));

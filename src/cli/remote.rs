@@ -366,7 +366,9 @@ impl Remote {
             return Ok(ClusterFacts::default());
         }
         let client = self.client_with(ClientOptions::default())?;
-        let answers = network::with_client(client, None, async |client| query_controllers(client, &[]).await)?;
+        let answers = network::with_client(client, None, async |client| {
+            query_controllers(client, &[]).await
+        })?;
         Ok(self.facts_of(answers))
     }
 

@@ -257,7 +257,9 @@ fn print_error_and_advice(code: u8, failed: Option<&anyhow::Error>) {
 
     let advice = credentials::closing_advice(failed.map(kind_of));
     match (failed, advice) {
-        (Some(failed), _) if failed.is::<StorageToolError>() => eprint_plain(&format!("{failed:#}")),
+        (Some(failed), _) if failed.is::<StorageToolError>() => {
+            eprint_plain(&format!("{failed:#}"))
+        }
         (Some(failed), advice) => {
             error(&format!("{failed:#}"));
             advice.iter().for_each(|advice| error(advice));

@@ -8,7 +8,7 @@ use kraftd_core::types::NodeId;
 use kraftd_diagnosis::{Check, Scope, Severity, Subject, diagnose};
 
 use super::addresses::SourceArgs;
-use super::collect::{Collector, Extent, CollectOptions};
+use super::collect::{CollectOptions, Collector, Extent};
 use super::ignore::IgnoreArgs;
 use super::wait::{self, AttemptResult, TimeLimit};
 use super::{report, status_text};
@@ -93,7 +93,9 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         min_isr: args.min_isr,
     };
     let collector = || Collector::new(&args.source, wanted);
-    wait::until_success(args.wait, collector, |collector| check_once(args, collector))
+    wait::until_success(args.wait, collector, |collector| {
+        check_once(args, collector)
+    })
 }
 
 fn check_once(args: &StatusArgs, collector: &mut Collector<'_>) -> anyhow::Result<AttemptResult> {

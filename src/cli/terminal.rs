@@ -133,7 +133,10 @@ impl Text {
             self.push_styled(severity.map(style).unwrap_or_default(), &one_line(cell));
             column += display_width(cell);
         }
-        if self.width.is_some_and(|width| column + COLUMN_WIDTH_MIN > width) {
+        if self
+            .width
+            .is_some_and(|width| column + COLUMN_WIDTH_MIN > width)
+        {
             self.out.push('\n');
             return self.prose(2, text);
         }
@@ -144,7 +147,11 @@ impl Text {
     pub(super) fn error(&mut self, title: &str, line: &str) {
         let mut ends = Vec::new();
         if self.width.is_some() {
-            ends.extend(ERROR_LINE_BREAK.find_iter(line).map(|part| part.start() + 1));
+            ends.extend(
+                ERROR_LINE_BREAK
+                    .find_iter(line)
+                    .map(|part| part.start() + 1),
+            );
         }
         ends.push(line.len());
 

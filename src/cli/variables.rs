@@ -10,7 +10,7 @@ use kraftd_config::PropertyOrigin;
 use kraftd_config::client::{BootstrapAddresses, ConfigSource, NamedBy, PeerKind};
 
 use super::credentials::ConfigSources;
-use super::profile::{Profile, Profiles, ProfileFile};
+use super::profile::{Profile, ProfileFile, Profiles};
 
 const CONTROLLERS_FLAG: &str = "bootstrap-controller";
 const BROKERS_FLAG: &str = "bootstrap-server";
@@ -19,7 +19,8 @@ const BROKER_CONFIG_FLAG: &str = "broker-config";
 const PROFILE_FLAG: &str = "profile";
 /// The commands that need the brokers. The others work sooner without them, if they know the
 /// controllers.
-const COMMANDS_NEEDING_BROKERS: [&str; 6] = ["status", "can-stop", "plan", "elect", "access", "observe"];
+const COMMANDS_NEEDING_BROKERS: [&str; 6] =
+    ["status", "can-stop", "plan", "elect", "access", "observe"];
 
 /// A command line to which the default connection options are added.
 struct CommandLine<'a> {
@@ -90,7 +91,9 @@ impl CommandLine<'_> {
     fn add_addresses(&mut self, profile: &Profile) {
         let servers = |side: &Option<ProfileFile>| Some(side.as_ref()?.servers.as_ref()?.into());
         self.add(CONTROLLERS_FLAG, servers(&profile.controllers));
-        let needs_brokers = COMMANDS_NEEDING_BROKERS.iter().any(|name| self.words[1] == *name);
+        let needs_brokers = COMMANDS_NEEDING_BROKERS
+            .iter()
+            .any(|name| self.words[1] == *name);
         if needs_brokers || self.value(CONTROLLERS_FLAG).is_none() {
             self.add(BROKERS_FLAG, servers(&profile.brokers));
         }
@@ -155,7 +158,11 @@ pub(super) fn add_connection_defaults(
         words,
         sources: ConfigSources::default(),
     };
-    if line.words.get(1).is_some_and(|command| command == PROFILE_FLAG) {
+    if line
+        .words
+        .get(1)
+        .is_some_and(|command| command == PROFILE_FLAG)
+    {
         return Ok(CompletedCommandLine {
             words: line.words,
             profile: None,
@@ -174,7 +181,8 @@ pub(super) fn add_connection_defaults(
         .clone()
         .or_else(|| Some(from_variable(PROFILE_FLAG)?.to_string_lossy().into()));
 
-    let has_default = from_variable(CONTROLLERS_FLAG).is_some() || from_variable(BROKERS_FLAG).is_some();
+    let has_default =
+        from_variable(CONTROLLERS_FLAG).is_some() || from_variable(BROKERS_FLAG).is_some();
     let is_wanted = has_default || name.is_some() || profiles.current().is_some();
     let mut lacks_address = is_wanted && line.lacks_source();
     if lacks_address && has_default {
@@ -287,7 +295,8 @@ mod tests {
                 .into_iter()
                 .chain(line.split(' '))
                 .map(Into::into);
-            let completed = add_connection_defaults(&super::super::command(), words.collect(), variable);
+            let completed =
+                add_connection_defaults(&super::super::command(), words.collect(), variable);
             let words = completed.unwrap().words;
             let expected = if expected.is_empty() { line } else { &expected };
             assert_eq!(words[1..].join(" ".as_ref()), expected);

@@ -59,7 +59,11 @@ pub(crate) fn build_config(values: &Values, facts: ParsedConfigs) -> Config {
 }
 
 /// The listeners that open before the ACLs are loaded. Without an authorizer, none has to wait.
-fn early_start_listeners(values: &Values, names: &[String], facts: &ParsedConfigs) -> BTreeSet<String> {
+fn early_start_listeners(
+    values: &Values,
+    names: &[String],
+    facts: &ParsedConfigs,
+) -> BTreeSet<String> {
     let all = facts.listeners.iter().map(|listener| &listener.name);
     if values.text(AUTHORIZER).unwrap_or_default() == "" {
         return all.cloned().collect();
@@ -177,7 +181,10 @@ fn metadata_log_config(values: &Values) -> MetadataLog {
 fn snapshot_config(values: &Values) -> Snapshots {
     let interval: u64 = unsigned_value(values, "metadata.log.max.snapshot.interval.ms");
     Snapshots {
-        record_bytes_between: unsigned_value(values, "metadata.log.max.record.bytes.between.snapshots"),
+        record_bytes_between: unsigned_value(
+            values,
+            "metadata.log.max.record.bytes.between.snapshots",
+        ),
         interval_ms: (interval > 0).then_some(interval),
         retention_bytes: values.number("metadata.max.retention.bytes"),
         retention_ms: values.number("metadata.max.retention.ms"),

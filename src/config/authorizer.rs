@@ -17,7 +17,8 @@ const CLIENT_AUTH_CONFIG: &str = "ssl.client.auth";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 /// Kafka's own authorizer, which kraftd has built in.
-pub(crate) const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(crate) const STANDARD_AUTHORIZER: &str =
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 /// The authorizer of clusters with ZooKeeper.
 const ZOOKEEPER_AUTHORIZER: &str = "kafka.security.authorizer.AclAuthorizer";
 

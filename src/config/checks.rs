@@ -13,7 +13,7 @@ use super::names::{
     ADVERTISED, AUTO_JOIN, CONTROLLER_NAMES, INTER_BROKER, INTER_BROKER_PROTOCOL, LISTENERS,
     PROTOCOL_MAP, ROLES, SERVERS, VOTERS,
 };
-use super::review::{ParsedConfigs, Purpose, ConfigChecker};
+use super::review::{ConfigChecker, ParsedConfigs, Purpose};
 use super::values::Values;
 use super::voters::{self, WILDCARD_HOST};
 

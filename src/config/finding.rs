@@ -65,7 +65,8 @@ pub(crate) const UNKNOWN_CONFIG_RULE: &str = "unknown config, which kraftd ignor
 /// controllers the same configs, so a broker may need it.
 pub(crate) const SHARED_CONFIG_FIX: &str = "keep it only if brokers share these configs";
 /// The fix for an unknown config, which may be misspelt or meant for a plugin.
-pub(crate) const UNKNOWN_CONFIG_FIX: &str = "correct the name, or keep it only if a plugin reads it";
+pub(crate) const UNKNOWN_CONFIG_FIX: &str =
+    "correct the name, or keep it only if a plugin reads it";
 
 /// An error or a warning about a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]

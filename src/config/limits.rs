@@ -88,7 +88,11 @@ impl ConfigChecker<'_> {
     fn check_connections_per_ip(&mut self) {
         let max = self.values.number(PER_IP_CONFIG);
         match overrides(self.values.text(OVERRIDES_CONFIG).unwrap_or_default()) {
-            Err(error) => self.refuse(OVERRIDES_CONFIG, &error, "write it as host:count,host:count"),
+            Err(error) => self.refuse(
+                OVERRIDES_CONFIG,
+                &error,
+                "write it as host:count,host:count",
+            ),
             Ok(overrides) if blocks_all(u32::try_from(max).unwrap_or(0), &overrides) => {
                 let fix = format!("raise it, or allow single addresses with {OVERRIDES_CONFIG}");
                 self.error(PER_IP_CONFIG, BLOCKS_ALL, &fix);

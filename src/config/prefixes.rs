@@ -5,12 +5,14 @@ use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader,
 use kraftd_core::types::quote;
 
 use super::finding::Severity::{Error, Unsupported, Warning};
-use super::finding::{Finding, FindingKind, UNKNOWN_CONFIG_FIX, SHARED_CONFIG_FIX, UNKNOWN_CONFIG_RULE, ConfigUsage};
+use super::finding::{
+    ConfigUsage, Finding, FindingKind, SHARED_CONFIG_FIX, UNKNOWN_CONFIG_FIX, UNKNOWN_CONFIG_RULE,
+};
 use super::limits::below_minimum;
 use super::listeners::ParsedEndpoint;
 use super::model::SecurityProtocol;
 use super::names::{INTER_BROKER, INTER_BROKER_PROTOCOL, PROTOCOL_MAP};
-use super::review::{Purpose, ConfigChecker};
+use super::review::{ConfigChecker, Purpose};
 use super::scope::CONTROLLER_MECHANISM;
 use super::suggestion::with_suggestion;
 use super::values::{invalid_value_fix, is_default, usage};
@@ -163,12 +165,17 @@ impl ConfigChecker<'_> {
             let fix = with_suggestion(base, "correct the name or remove it");
             return Some(Finding {
                 kind: FindingKind::Unknown,
-                ..self.values.finding(severity, name, UNKNOWN_CONFIG_RULE, &fix)
+                ..self
+                    .values
+                    .finding(severity, name, UNKNOWN_CONFIG_RULE, &fix)
             });
         };
         let Ok(value) = key.read(text) else {
             let rule = format!("must be {}", key.expected_instead_of(text));
-            return Some(self.values.finding(Error, name, &rule, &invalid_value_fix(key)));
+            return Some(
+                self.values
+                    .finding(Error, name, &rule, &invalid_value_fix(key)),
+            );
         };
 
         let prefixed = PrefixedConfig {
@@ -187,7 +194,9 @@ impl ConfigChecker<'_> {
             ConfigUsage::Problem(severity, rule, fix) => {
                 Some(self.values.finding(severity, name, rule, fix))
             }
-            ConfigUsage::Fine | ConfigUsage::Unused | ConfigUsage::Unknown(..) => self.check_class(name, key, &value),
+            ConfigUsage::Fine | ConfigUsage::Unused | ConfigUsage::Unknown(..) => {
+                self.check_class(name, key, &value)
+            }
         }
     }
 
@@ -247,7 +256,10 @@ impl ConfigChecker<'_> {
 
         if let Some(mechanism) = prefixed.mechanism {
             let mechanism = mechanism.to_uppercase();
-            if !self.enabled_mechanisms(prefixed.listener).contains(&mechanism) {
+            if !self
+                .enabled_mechanisms(prefixed.listener)
+                .contains(&mechanism)
+            {
                 let mechanism = quote(&mechanism);
                 let rule = format!("has no effect: {name} does not enable {mechanism}");
                 let fix = format!("add the mechanism to {MECHANISMS_CONFIG}, or remove the config");
@@ -264,7 +276,11 @@ impl ConfigChecker<'_> {
         let own = keys::listener_prefix(&listener.name) + MECHANISMS_CONFIG;
         let mut all = match self.values.raw(&own) {
             Some(text) => keys::split_list(text),
-            None => self.values.list(MECHANISMS_CONFIG).unwrap_or_default().to_vec(),
+            None => self
+                .values
+                .list(MECHANISMS_CONFIG)
+                .unwrap_or_default()
+                .to_vec(),
         };
         if self.listener_names.first() == Some(&listener.name) {
             all.extend(self.values.text(CONTROLLER_MECHANISM).map(str::to_owned));

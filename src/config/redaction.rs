@@ -162,7 +162,8 @@ impl JoinedValue {
             let is_cut = groups.get(2).is_some();
             let is_joined = self.words.contains(&word)
                 || (is_cut && self.words.iter().any(|whole| whole.starts_with(&word)));
-            let is_ordinary = word.len() < WORD_CHARS_MIN || CONFIG_NAME_WORDS.contains(word.as_str());
+            let is_ordinary =
+                word.len() < WORD_CHARS_MIN || CONFIG_NAME_WORDS.contains(word.as_str());
             if is_joined && !is_ordinary {
                 HIDDEN.to_owned()
             } else {

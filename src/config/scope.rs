@@ -179,7 +179,8 @@ impl Scope {
     /// set, even if it has a default.
     #[must_use]
     pub fn set(&self, key: &str) -> Option<&Secret> {
-        self.candidate_names(key).find_map(|name| self.texts.get(&name))
+        self.candidate_names(key)
+            .find_map(|name| self.texts.get(&name))
     }
 
     /// The value of a STRING, PASSWORD or CLASS key; `None` where it is not set and has no default.

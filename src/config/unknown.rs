@@ -3,7 +3,7 @@
 use kraftd_core::keys;
 
 use super::finding::Severity::{Unsupported, Warning};
-use super::finding::{UNKNOWN_CONFIG_FIX, UNKNOWN_CONFIG_RULE, ConfigUsage};
+use super::finding::{ConfigUsage, UNKNOWN_CONFIG_FIX, UNKNOWN_CONFIG_RULE};
 
 /// The key of Strimzi's metrics reporter that kraftd reads, also with `.enable`.
 pub(crate) const REPORTER_LISTENER: &str = "prometheus.metrics.reporter.listener";
@@ -55,7 +55,9 @@ pub(crate) fn is_of_confluent_server(name: &str) -> bool {
 }
 
 pub(crate) fn is_of_plugin(name: &str) -> bool {
-    PLUGIN_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    PLUGIN_PREFIXES
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether Kafka 3.9 has a config of this name, and 4.0 has removed it.

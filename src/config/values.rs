@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reader, Value};
 use kraftd_core::types::quote;
 
-use super::finding::{Finding, FindingKind, Severity, ConfigUsage, shown_value};
+use super::finding::{ConfigUsage, Finding, FindingKind, Severity, shown_value};
 use super::pairs::Pairs;
 use super::provided::Provided;
 use super::secret_names::PEM_MARK;

@@ -204,7 +204,8 @@ fn parse_strictly(text: &str) -> Result<Node, Error> {
                 continue;
             }
             Event::SequenceEnd | Event::MappingEnd => {
-                let OpenCollection { children, anchor } = open.pop().expect("the parser pairs the events");
+                let OpenCollection { children, anchor } =
+                    open.pop().expect("the parser pairs the events");
                 match event {
                     Event::SequenceEnd => (Node::List(children), anchor),
                     _ => (map_of(children), anchor),

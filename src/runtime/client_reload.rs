@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::client::Client;
 use super::logins::broker_client;
-use super::security::{RELOAD_INTERVAL, INTERVALS_PER_REMOTE_READ};
+use super::security::{INTERVALS_PER_REMOTE_READ, RELOAD_INTERVAL};
 
 /// Why a changed client config does not replace the one in use.
 #[derive(Debug, thiserror::Error)]
@@ -55,7 +55,15 @@ async fn watch_config_file(file: String, mut client: Client, on_reload: impl Fn(
 
     loop {
         let is_remote = client.config.provided.is_remote();
-        sleep(RELOAD_INTERVAL * if is_remote { INTERVALS_PER_REMOTE_READ } else { 1 }).await;
+        sleep(
+            RELOAD_INTERVAL
+                * if is_remote {
+                    INTERVALS_PER_REMOTE_READ
+                } else {
+                    1
+                },
+        )
+        .await;
 
         match load_if_changed(&file, &client).await {
             Ok(None) => last_warning = None,

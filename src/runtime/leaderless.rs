@@ -41,14 +41,18 @@ impl LeaderWatch {
 
         // Without its disk, a node cannot tell whether the others have a leader.
         if let Some(ms) = raft.disk_overdue_ms(now) {
-            let is_due = self.disk_warned.is_none_or(|at| now.since(at) >= WARN_INTERVAL_MS);
+            let is_due = self
+                .disk_warned
+                .is_none_or(|at| now.since(at) >= WARN_INTERVAL_MS);
             if is_due {
                 self.disk_warned = Some(now);
             }
             return is_due.then(|| health::slow_disk_sentence("this node", ms));
         }
 
-        let old_warning = self.disk_warned.take_if(|at| now.since(*at) >= WARN_INTERVAL_MS);
+        let old_warning = self
+            .disk_warned
+            .take_if(|at| now.since(*at) >= WARN_INTERVAL_MS);
         if old_warning.is_some() {
             tracing::info!("The disk of this node is completing writes again");
         }
@@ -67,12 +71,20 @@ impl LeaderWatch {
         // A warning from an earlier period without a leader does not delay the first warning of
         // this one.
         let warned = self.warned.filter(|at| *at >= since);
-        let due = warned.map_or_else(|| since.plus_ms(FIRST_WARNING_DELAY_MS), |at| at.plus_ms(WARN_INTERVAL_MS));
+        let due = warned.map_or_else(
+            || since.plus_ms(FIRST_WARNING_DELAY_MS),
+            |at| at.plus_ms(WARN_INTERVAL_MS),
+        );
         if now < due {
             return None;
         }
         self.warned = Some(now);
-        Some(no_leader_warning(raft.key().id, now.since(since), raft, &status))
+        Some(no_leader_warning(
+            raft.key().id,
+            now.since(since),
+            raft,
+            &status,
+        ))
     }
 }
 

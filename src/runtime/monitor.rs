@@ -35,7 +35,10 @@ impl Monitor {
     ///
     /// With a `token_dir`, HTTP on loopback requires a token. Callers pass none if every client
     /// that can connect may read the metadata anyway.
-    pub(super) fn start(secured: &SecurityContext, token_dir: Option<&Path>) -> anyhow::Result<Self> {
+    pub(super) fn start(
+        secured: &SecurityContext,
+        token_dir: Option<&Path>,
+    ) -> anyhow::Result<Self> {
         let settings = secured.http.clone();
         let allows_token = settings.as_ref().is_some_and(http::Settings::allows_token);
         let token = match token_dir {

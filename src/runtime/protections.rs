@@ -41,7 +41,11 @@ const FULL_TRIAL_INTERVAL: Duration = Duration::from_secs(300);
 /// The time that a broker gets to apply a change of the metadata, such as a new ACL.
 const METADATA_APPLY_DELAY: Duration = Duration::from_secs(3);
 
-fn access_tester(policy: ProtectionPolicy<'_>, login: &PeerSettings, cluster_id: &str) -> AccessTester {
+fn access_tester(
+    policy: ProtectionPolicy<'_>,
+    login: &PeerSettings,
+    cluster_id: &str,
+) -> AccessTester {
     AccessTester {
         client: BrokerClient {
             settings: login.clone(),
@@ -243,7 +247,8 @@ impl BrokerAccessTests {
             } else {
                 continue;
             };
-            self.running.spawn(test_broker_access(tester, broker, sample, earlier));
+            self.running
+                .spawn(test_broker_access(tester, broker, sample, earlier));
         }
 
         self.has_backlog = taken.len() >= PATTERNS_PER_TRIAL_MAX;
@@ -294,7 +299,11 @@ impl BrokerAccessTests {
             refusals: if is_refused { before + 1 } else { 0 },
             epoch: broker.epoch,
             at: Instant::now(),
-            pause: if is_inconclusive { RETRY_BACKOFF } else { FULL_TRIAL_INTERVAL },
+            pause: if is_inconclusive {
+                RETRY_BACKOFF
+            } else {
+                FULL_TRIAL_INTERVAL
+            },
             has_failed: trial.may_be_passing(),
             is_inconclusive,
             lacks_topic: trial.lacks_topic,

@@ -117,7 +117,12 @@ impl SecurityContext {
         if !listeners.is_empty() {
             let published = Arc::clone(&self.published);
             let provided = config.provided.clone();
-            tasks.spawn(watch_certificates(listeners, provided, published, config.node_id));
+            tasks.spawn(watch_certificates(
+                listeners,
+                provided,
+                published,
+                config.node_id,
+            ));
         }
 
         for validator in self.security.validators() {

@@ -180,7 +180,8 @@ fn forget_ended_outages(status: &Status, peers: &Peers) {
 
     for peer in peers.status() {
         let mut voters = status.voters.iter();
-        let is_missing = voters.any(|voter| is_connection_to(&peer, voter) && has_missed_fetches(status, voter));
+        let is_missing =
+            voters.any(|voter| is_connection_to(&peer, voter) && has_missed_fetches(status, voter));
         // A failure of the connection to the leader is the start of an outage.
         if peer.error.is_some() && !is_missing && peer.name != PeerName::Node(leader) {
             peers.forget_untested_failure(peer.name);

@@ -247,7 +247,8 @@ impl LineQueue {
     }
 
     fn flush(&self, timeout: Duration) {
-        let is_unwritten = |pending: &mut QueueState| pending.is_writing || !pending.bytes.is_empty();
+        let is_unwritten =
+            |pending: &mut QueueState| pending.is_writing || !pending.bytes.is_empty();
         // Lines that are not written within the timeout are lost.
         let _ = self
             .changed

@@ -32,7 +32,9 @@ pub(super) fn apply(
     written: Timestamp,
     now: Now,
 ) -> anyhow::Result<()> {
-    if let Some(text) = non_empty_variable(ACCEPT_LOST_LOG).filter(|text| !text.starts_with(DAMAGE_PREFIX)) {
+    if let Some(text) =
+        non_empty_variable(ACCEPT_LOST_LOG).filter(|text| !text.starts_with(DAMAGE_PREFIX))
+    {
         options.accepted_log = parse_position(&text);
         // An invalid value does not stop the start: only a running node can report the valid one.
         if options.accepted_log.is_none() {

@@ -84,7 +84,8 @@ impl VoterDowntimes {
             // there is no leader. A failed query alone can be due to a firewall, and a late fetch
             // to a slow disk.
             let has_failed = matches!(old.heard.view, Err(Reason::Failed(_)));
-            let is_down = has_failed && (status.leader.is_none() || has_missed_fetches(status, voter));
+            let is_down =
+                has_failed && (status.leader.is_none() || has_missed_fetches(status, voter));
             if is_down || old.incarnation != process(voter.id) {
                 self.0.insert(voter.id, now);
             }
@@ -121,7 +122,9 @@ pub(super) async fn keep_querying(live: Arc<Live>, peers: PeerSettings, probed: 
     let mut known = BTreeMap::<NodeId, QueriedVoter>::new();
     let mut absences = VoterDowntimes::default();
     loop {
-        let is_wanted = timeout(CHECK_INTERVAL, live.voters().wanted()).await.is_ok();
+        let is_wanted = timeout(CHECK_INTERVAL, live.voters().wanted())
+            .await
+            .is_ok();
         let status = live.status();
         let asked_at = Instant::now();
 

@@ -266,7 +266,11 @@ impl<'a> Collector<'a> {
     }
 
     /// Builds the observation from the controllers' facts and the metadata in the log.
-    fn observation_from_log(&mut self, mut facts: ClusterFacts, past: Past) -> Result<Observation, Failure> {
+    fn observation_from_log(
+        &mut self,
+        mut facts: ClusterFacts,
+        past: Past,
+    ) -> Result<Observation, Failure> {
         facts.source.lacks_records = past.lacks_records;
         facts.source.unknown_feature_level = past.unknown_level;
         facts.source.offset = Some(past.provenance.offset);

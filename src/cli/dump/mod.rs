@@ -151,9 +151,7 @@ impl Dump<'_> {
     fn add_error(&mut self, sentence: &str) {
         let sentence = match self.complaints.len() {
             ERRORS_MAX.. => return,
-            n if n + 1 == ERRORS_MAX => {
-                "further records could not be read; see the dump on stdout"
-            }
+            n if n + 1 == ERRORS_MAX => "further records could not be read; see the dump on stdout",
             _ => sentence,
         };
         self.complaints.push(sentence.to_owned());

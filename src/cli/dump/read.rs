@@ -32,7 +32,8 @@ pub(super) fn for_each_record(
 
 pub(super) fn decode(batch: &Batch, record: &RawRecord) -> DecodedRecord {
     let read = if batch.is_control() {
-        ControlRecord::decode(record.key.as_ref(), record.value.as_ref()).map(DecodedRecord::Control)
+        ControlRecord::decode(record.key.as_ref(), record.value.as_ref())
+            .map(DecodedRecord::Control)
     } else {
         let value = record.value.as_deref().unwrap_or_default();
         VersionedRecord::decode(value).map(DecodedRecord::Metadata)

@@ -60,7 +60,9 @@ impl<'a> Selection<'a> {
 
         match (&self.args.topic, read) {
             (None, _) => true,
-            (Some(topic), DecodedRecord::Metadata(record)) => self.is_of_topic(topic, &record.record),
+            (Some(topic), DecodedRecord::Metadata(record)) => {
+                self.is_of_topic(topic, &record.record)
+            }
             (Some(_), _) => false,
         }
     }

@@ -104,7 +104,10 @@ pub(super) struct ElectArgs {
 pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
     let file = args.file.display().to_string();
     let path = std::path::absolute(&args.file).with_context(|| file.clone())?;
-    let _lock = args.execute.then(|| restore_file::lock(&path)).transpose()?;
+    let _lock = args
+        .execute
+        .then(|| restore_file::lock(&path))
+        .transpose()?;
 
     let remote = Remote::new(&args.fetch);
     let mut past = load_active_metadata(&remote, true)?;
@@ -300,7 +303,9 @@ impl ClusterAdmin<'_> {
 
 impl Admin for ClusterAdmin<'_> {
     fn read(&mut self) -> Result<Image, Failure> {
-        Ok(load_active_metadata(self.remote, false).map_err(report::as_failure)?.image)
+        Ok(load_active_metadata(self.remote, false)
+            .map_err(report::as_failure)?
+            .image)
     }
 
     fn save(&mut self, lists: &[Reorder]) -> Result<(), Failure> {

@@ -136,7 +136,11 @@ impl ConfigError {
 
 /// Reads and checks `file`. Errors call it `name`: the draft of a profile has the same lines as the
 /// file from which it was copied.
-pub(super) fn read(file: PathBuf, name: &Path, role: ProfileFileKind) -> anyhow::Result<ProfileFile> {
+pub(super) fn read(
+    file: PathBuf,
+    name: &Path,
+    role: ProfileFileKind,
+) -> anyhow::Result<ProfileFile> {
     let refuse = |mistakes| InvalidProfile {
         file: name.to_path_buf(),
         mistakes,

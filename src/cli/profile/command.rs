@@ -256,7 +256,11 @@ fn save(profiles: &Profiles, args: &SaveArgs) -> anyhow::Result<()> {
 
 /// The content of one file of a profile. The lines of `source` keep their numbers. Kafka's tools
 /// refuse both kinds of bootstrap address at once.
-fn file_content(role: ProfileFileKind, source: Option<&Path>, servers: Option<&str>) -> anyhow::Result<Vec<u8>> {
+fn file_content(
+    role: ProfileFileKind,
+    source: Option<&Path>,
+    servers: Option<&str>,
+) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if let Some(source) = source {
         let is_address = |key: &str| [CONTROLLERS.key, BROKERS.key].contains(&key);

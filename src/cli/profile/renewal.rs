@@ -8,7 +8,7 @@ use std::path::Path;
 use kraftd_core::types::shell::{CommandLine, word};
 
 use super::check::{BROKERS, CONTROLLERS};
-use super::{FOLDER_VARIABLE, Profiles, ProfileFile};
+use super::{FOLDER_VARIABLE, ProfileFile, Profiles};
 
 const ORIGIN_COMMENT_PREFIX: &str = "# Copied from ";
 /// Paths that mean another file in each process.
@@ -18,7 +18,11 @@ const PER_PROCESS_PATHS: [&str; 3] = ["/dev/stdin", "/dev/fd", "/proc"];
 pub(super) fn origin_comment(original: &Path) -> Option<String> {
     // Symbolic links stay unresolved, because a rotation may point them to a new file.
     let path = std::path::absolute(original).ok()?;
-    if !path.is_file() || PER_PROCESS_PATHS.iter().any(|start| path.starts_with(start)) {
+    if !path.is_file()
+        || PER_PROCESS_PATHS
+            .iter()
+            .any(|start| path.starts_with(start))
+    {
         return None;
     }
 

@@ -51,7 +51,10 @@ pub(super) fn json(
 ) -> Value {
     let members = quorum.members.iter();
     let controllers = members.map(|member| controller_json(quorum, member));
-    let observers = quorum.observers.iter().map(|node| observer_json(quorum, node));
+    let observers = quorum
+        .observers
+        .iter()
+        .map(|node| observer_json(quorum, node));
     let findings = findings.iter().map(|finding| {
         json!({
             "check": finding.check.name(),

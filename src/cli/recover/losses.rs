@@ -79,7 +79,10 @@ impl Losses {
                     Subject::Topic(_) => format!("topic {sentence}"),
                     Subject::Broker(_) | Subject::None => sentence.to_string(),
                 };
-                self.listed.entry(display_order(change)).or_default().push(line);
+                self.listed
+                    .entry(display_order(change))
+                    .or_default()
+                    .push(line);
             }
         }
     }

@@ -191,7 +191,11 @@ type ProcessByPort = BTreeMap<NodeAddress, anyhow::Result<Listener>>;
 
 impl NewQuorum {
     /// Asks the process at `address` what it is. No request changes anything there.
-    async fn identify(&self, address: &HostPort, access: SettingsResult) -> anyhow::Result<Listener> {
+    async fn identify(
+        &self,
+        address: &HostPort,
+        access: SettingsResult,
+    ) -> anyhow::Result<Listener> {
         let settings = access.map_err(|why| anyhow!(why))?;
         let mut connection = Connection::open(&settings, address).await?;
         if connection.is_controller() {

@@ -137,7 +137,10 @@ impl FeatureLevels {
 
     /// The feature records that the first controller writes: metadata.version first, then by name.
     pub(super) fn records(&self) -> Vec<VersionedRecord> {
-        let mut records = vec![feature_level_record(METADATA_VERSION, self.metadata_version.level())];
+        let mut records = vec![feature_level_record(
+            METADATA_VERSION,
+            self.metadata_version.level(),
+        )];
         let enabled = self.others.iter().filter(|(_, level)| **level > 0);
         records.extend(enabled.map(|(name, level)| feature_level_record(name, *level)));
         records

@@ -165,7 +165,10 @@ fn check_creatable(dir: &Path, config: &Config) -> anyhow::Result<()> {
 
 /// Writes only `meta.properties` if the metadata directory has a log, and returns the output line.
 /// New bootstrap records could change the voters or the kind of the quorum.
-fn restore_meta_properties(args: &FormatArgs, config: &Config) -> Result<Option<String>, StorageFault> {
+fn restore_meta_properties(
+    args: &FormatArgs,
+    config: &Config,
+) -> Result<Option<String>, StorageFault> {
     let Some(log) = restore::find_log(&config.metadata_log_dir, args)? else {
         return Ok(None);
     };
@@ -355,7 +358,12 @@ fn formatting_message(dir: &Path, config: &Config, plan: &FormatPlan) -> String 
     )
 }
 
-fn format_dir(dir: &Path, args: &FormatArgs, config: &Config, plan: &FormatPlan) -> anyhow::Result<()> {
+fn format_dir(
+    dir: &Path,
+    args: &FormatArgs,
+    config: &Config,
+    plan: &FormatPlan,
+) -> anyhow::Result<()> {
     let is_metadata_dir = *dir == config.metadata_log_dir;
     let id = if is_metadata_dir {
         plan.metadata_directory

@@ -29,7 +29,10 @@ pub(super) fn find_log(dir: &Path, args: &FormatArgs) -> Result<Option<Source>> 
     if has_cluster_id(&partition) || !args.ignore_formatted {
         presence::check_unformatted(dir, Some(&args.cluster_id))?;
     } else {
-        report::eprint_plain(&format!("Warning: {}", no_cluster_id_text(&partition, args)));
+        report::eprint_plain(&format!(
+            "Warning: {}",
+            no_cluster_id_text(&partition, args)
+        ));
     }
     Ok(Some(source))
 }

@@ -33,7 +33,9 @@ pub(super) fn record(text: &str) -> anyhow::Result<VersionedRecord> {
         None => Uuid::new_v4().simple().to_string().into_bytes(),
     };
     let salted = match (&settings.salted_password, &settings.password) {
-        (Some(text), _) if settings.salt.is_some() => decode_base64("saltedpassword", text, HIDDEN)?,
+        (Some(text), _) if settings.salt.is_some() => {
+            decode_base64("saltedpassword", text, HIDDEN)?
+        }
         (Some(_), None) => {
             bail!("You must supply 'salt' with 'saltedpassword' to add-scram");
         }
@@ -143,10 +145,9 @@ impl ScramFields {
         let Some(text) = &self.iterations else {
             return Ok(ITERATIONS_MIN);
         };
-        let count: i32 = text
-            .parse()
-            .ok()
-            .with_context(|| format!("Failed to parse iterations count: {}", redacted_value(text)))?;
+        let count: i32 = text.parse().ok().with_context(|| {
+            format!("Failed to parse iterations count: {}", redacted_value(text))
+        })?;
 
         let name = mechanism.constant();
         if count < ITERATIONS_MIN {

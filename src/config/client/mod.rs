@@ -18,8 +18,8 @@ pub use self::connection::BootstrapAddresses;
 pub use self::names::{ClientNames, ConfigPlace, ConfigSource, NamedBy};
 pub use self::properties::API_TIMEOUT;
 use self::properties::{
-    BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, QUORUM_SERVERS, REQUEST_TIMEOUT, CONNECTION_CONFIGS, entries,
-    text,
+    BOOTSTRAP_CONTROLLERS, BOOTSTRAP_SERVERS, CONNECTION_CONFIGS, QUORUM_SERVERS, REQUEST_TIMEOUT,
+    entries, text,
 };
 use super::finding::{Finding, InvalidConfig, Severity};
 use super::model::{Config, HostPort, SecurityProtocol};
@@ -27,7 +27,7 @@ use super::names::{AUTHORIZER, CONTROLLER_NAMES, ROLES};
 use super::origin::{Override, PropertyOrigin, PropertyOrigins};
 use super::pairs::{Entry, Pairs};
 use super::provided::Provided;
-use super::review::{ParsedConfigs, ConfigChecker};
+use super::review::{ConfigChecker, ParsedConfigs};
 pub use super::scope::PeerKind;
 use super::scope::{CONTROLLER_MECHANISM, Scope};
 use super::slips::DIRECTORY_KEYS;
@@ -243,7 +243,8 @@ impl ClientConfig {
         let mut api_timeout = None;
         let mut ignored = Vec::new();
         if !is_of_node {
-            let mut timeout = |key| ok_or_record(connection::timeout(&pairs, key), &mut refusals).flatten();
+            let mut timeout =
+                |key| ok_or_record(connection::timeout(&pairs, key), &mut refusals).flatten();
             api_timeout = timeout(API_TIMEOUT);
             // No single request may take longer than the whole call.
             request_timeout =

@@ -65,7 +65,11 @@ pub(super) fn may_override(key: &str, prefix: &str, is_of_node: bool) -> bool {
 }
 
 /// The properties of a client's file that have no effect, as a message may name them.
-pub(super) fn ignored_properties(pairs: &Pairs, prefix: &str, redaction: &Redaction) -> Vec<String> {
+pub(super) fn ignored_properties(
+    pairs: &Pairs,
+    prefix: &str,
+    redaction: &Redaction,
+) -> Vec<String> {
     let applies = |key: &str| {
         let is_known = keys::find_prefixed(key).is_some() || key == CLIENT_MECHANISM;
         (is_shared(key, prefix) && is_known && !key.starts_with("socket."))

@@ -112,7 +112,10 @@ fn parse_entry(module: Token, tokens: &mut Tokens) -> Result<Entry, EntryError> 
 /// Checks the word after the login module.
 pub(super) fn check_flag(flag: Option<String>) -> Result<(), EntryError> {
     let flag = flag.unwrap_or_default();
-    if !CONTROL_FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) {
+    if !CONTROL_FLAGS
+        .iter()
+        .any(|known| flag.eq_ignore_ascii_case(known))
+    {
         return Err(EntryError::InvalidFlag);
     }
     Ok(())

@@ -262,7 +262,11 @@ mod tests {
             "file:///etc/kafka/a%20b",
             "FILE://LocalHost/etc/kafka/a%20b#part",
         ] {
-            assert_eq!(resolve_path(name, &options).unwrap(), "/etc/kafka/a b", "{name}");
+            assert_eq!(
+                resolve_path(name, &options).unwrap(),
+                "/etc/kafka/a b",
+                "{name}"
+            );
         }
         assert_eq!(resolve_path("file:a", &options).unwrap(), "a");
         assert_eq!(resolve_path("/a%20#b", &options).unwrap(), "/a%20#b");

@@ -75,7 +75,8 @@ pub(super) fn parse_properties(mut properties: Properties, options: &Options) ->
 
     // In log4j 1, any property of the file can serve as a variable.
     let prefix = if is_log4j_1 { "" } else { "property." };
-    let defined = with_prefix(&properties, prefix).map(|(name, value)| (name.to_owned(), value.clone()));
+    let defined =
+        with_prefix(&properties, prefix).map(|(name, value)| (name.to_owned(), value.clone()));
     let variables = Variables::new(options, defined.collect());
 
     // Expand before the values are split: one variable can hold a level and an appender.
@@ -117,7 +118,8 @@ fn parse_log4j_1(properties: &Properties) -> Log4jConfig {
         written.root = level_and_appenders(root);
     }
 
-    let loggers = with_prefix(properties, "log4j.logger.").chain(with_prefix(properties, "log4j.category."));
+    let loggers =
+        with_prefix(properties, "log4j.logger.").chain(with_prefix(properties, "log4j.category."));
     for (name, text) in loggers {
         let logger = Logger {
             additivity: properties.get(&format!("log4j.additivity.{name}")).cloned(),

@@ -88,7 +88,11 @@ fn config_location(options: &Options) -> Option<&str> {
     let class_path = options.class_path().unwrap_or_default();
     let has_log4j_1 = class_path.contains("reload4j") && !class_path.contains("log4j-core");
 
-    let of_log4j_1 = if has_log4j_1 { named(LOG4J_1_PROPERTY) } else { None };
+    let of_log4j_1 = if has_log4j_1 {
+        named(LOG4J_1_PROPERTY)
+    } else {
+        None
+    };
     of_log4j_1.or_else(|| LOG4J_2_PROPERTIES.into_iter().find_map(named))
 }
 

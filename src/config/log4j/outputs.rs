@@ -9,7 +9,7 @@ use kraftd_core::controller::security::authorize::AUTHORIZER_LOGGER;
 use kraftd_core::keys::loggers::Level;
 use kraftd_core::types::quote;
 
-use super::formats::{Appender, Logger, Log4jConfig};
+use super::formats::{Appender, Log4jConfig, Logger};
 use super::{LOG_DIR, level_named};
 use crate::jvm::Options;
 

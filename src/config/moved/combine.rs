@@ -109,7 +109,9 @@ fn join_lists(file: &mut NodeFile, voter: &NodeFile, key: &str) {
 fn copy_security_configs(file: &mut NodeFile, broker: &NodeFile, voter: &NodeFile, prefix: &str) {
     let broker_keys = security_configs(broker, prefix);
     let voter_keys = security_configs(voter, prefix);
-    let has_keystore = broker_keys.iter().any(|name| name.starts_with(KEYSTORE_PREFIX));
+    let has_keystore = broker_keys
+        .iter()
+        .any(|name| name.starts_with(KEYSTORE_PREFIX));
 
     for name in broker_keys.union(&voter_keys) {
         let prefixed = format!("{prefix}{name}");

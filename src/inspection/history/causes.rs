@@ -292,7 +292,8 @@ impl LineBuilder {
 
     /// Whether `event`, a change of a partition without a known cause, belongs to this line.
     fn accepts(&self, event: &Event) -> bool {
-        let is_near = self.line.by == event.by && self.began.0.abs_diff(event.time.0) <= GROUPING_MS;
+        let is_near =
+            self.line.by == event.by && self.began.0.abs_diff(event.time.0) <= GROUPING_MS;
         (is_near && !self.line.has_cause()) || self.has_earlier_slices_of(event)
     }
 
@@ -429,7 +430,8 @@ impl LineBuilder {
         if let Some(throttles) = self.throttles.as_ref().filter(|all| all.changes > 1) {
             (sentence.subject, sentence.rest) = (Subject::None, throttles.words());
         }
-        let moved = noun_with_names("topic", &self.moved).map(|topics| format!(" (replicas of {topics})"));
+        let moved =
+            noun_with_names("topic", &self.moved).map(|topics| format!(" (replicas of {topics})"));
 
         let is_single = line.change_count == 1;
         match (self.line.has_cause(), is_single, &sentence.subject) {
@@ -519,7 +521,9 @@ impl Causes {
                 }
                 open_cause = cause;
             }
-            self.open.get_or_insert_with(|| LineBuilder::new(head)).add(event);
+            self.open
+                .get_or_insert_with(|| LineBuilder::new(head))
+                .add(event);
         }
         lines
     }

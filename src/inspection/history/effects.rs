@@ -67,7 +67,10 @@ impl Effect {
 
     /// Whether the partition is new, or has got another target for its replicas.
     pub(super) const fn changes_assignment(self) -> bool {
-        matches!(self.kind, PARTITION_ADDED | REPLICAS_CHANGED | REASSIGNMENT_BEGAN | REASSIGNMENT_CANCELLED)
+        matches!(
+            self.kind,
+            PARTITION_ADDED | REPLICAS_CHANGED | REASSIGNMENT_BEGAN | REASSIGNMENT_CANCELLED
+        )
     }
 }
 
@@ -75,7 +78,8 @@ impl Effect {
 fn reassignment_effect(old: &PartitionValue, new: &PartitionValue) -> Option<usize> {
     let is_moving = |state: &PartitionValue| !state.adding.is_empty() || !state.removing.is_empty();
     if is_moving(new) {
-        return (old.adding != new.adding || old.removing != new.removing).then_some(REASSIGNMENT_BEGAN);
+        return (old.adding != new.adding || old.removing != new.removing)
+            .then_some(REASSIGNMENT_BEGAN);
     }
 
     let is_as_planned = |id: &i32| new.replicas.contains(id) != old.removing.contains(id);

@@ -327,7 +327,10 @@ impl<V: Visitor> Visitor for EventCollector<'_, V> {
 
     fn skip(&mut self, bad: &BadRecord) -> String {
         let reason = bad.message_without_offset();
-        let event = Event::new(self.provenance_at(bad.offset), Change::Unknown(reason.clone()));
+        let event = Event::new(
+            self.provenance_at(bad.offset),
+            Change::Unknown(reason.clone()),
+        );
         self.events.push(event);
         reason
     }
@@ -365,7 +368,8 @@ impl<V> EventCollector<'_, V> {
     fn finish(mut self, image: &Image) -> Vec<Event> {
         if self.batch.is_control() {
             for (offset, record) in control::fetched(self.batch).unwrap_or_default() {
-                self.events.push(control_event(self.provenance_at(offset), record));
+                self.events
+                    .push(control_event(self.provenance_at(offset), record));
             }
         }
         self.end_creation(image);
@@ -409,7 +413,9 @@ pub fn is_routine(batch: &Batch) -> bool {
     if !batch.is_control() {
         // The frame version and each known API key take one byte.
         batch.records().visit_values(|_, value| {
-            is_routine &= value.get(1).is_some_and(|key| ROUTINE_RECORD_TYPES.contains(key));
+            is_routine &= value
+                .get(1)
+                .is_some_and(|key| ROUTINE_RECORD_TYPES.contains(key));
         });
     }
     is_routine

@@ -52,7 +52,10 @@ impl Throttles {
     }
 
     pub(super) fn words(&self) -> String {
-        let owners = [noun_with_names("broker", &self.brokers), noun_with_names("topic", &self.topics)];
+        let owners = [
+            noun_with_names("broker", &self.brokers),
+            noun_with_names("topic", &self.topics),
+        ];
         let owners = Vec::from_iter(owners.into_iter().flatten()).join(" and ");
         let rates = examples(&Vec::from_iter(&self.rates), self.rates.len());
         match (self.are_set, rates.is_empty()) {
@@ -64,7 +67,10 @@ impl Throttles {
 }
 
 /// Names after their noun, as in `topic a` or `topics a, b`. `None` without a name.
-pub(super) fn noun_with_names(noun: &str, names: &BTreeSet<impl std::fmt::Display>) -> Option<String> {
+pub(super) fn noun_with_names(
+    noun: &str,
+    names: &BTreeSet<impl std::fmt::Display>,
+) -> Option<String> {
     let total = names.len();
     let names = Vec::from_iter(names);
     (total > 0).then(|| format!("{noun}{} {}", form(total, "", "s"), examples(&names, total)))

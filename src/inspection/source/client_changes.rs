@@ -431,7 +431,12 @@ fn summary(change: &Change) -> String {
             format!("{mechanism} credentials of {} {verb}", quote(user))
         }
         Change::Config(config) => {
-            format!("{}: {} {}", resource_label(config), quote(&config.key), values())
+            format!(
+                "{}: {} {}",
+                resource_label(config),
+                quote(&config.key),
+                values()
+            )
         }
         Change::Feature(name, _) => format!("feature {} {}", quote(name), values()),
         _ => values(),

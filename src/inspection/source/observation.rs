@@ -196,7 +196,10 @@ impl Observation {
         if !source.failed_sources.is_empty() {
             all.push(Doubt::FailedSource);
         }
-        all.extend(status.map_or_else(|| self.missing_leader_report(), |own| self.local_node_doubt(own)));
+        all.extend(status.map_or_else(
+            || self.missing_leader_report(),
+            |own| self.local_node_doubt(own),
+        ));
         all
     }
 

@@ -60,7 +60,11 @@ fn one_line_value(value: &Value) -> String {
         Value::Null => "-".to_owned(),
         Value::String(text) => one_line(text),
         Value::Array(values) if values.is_empty() => "-".to_owned(),
-        Value::Array(values) => values.iter().map(one_line_value).collect::<Vec<_>>().join(", "),
+        Value::Array(values) => values
+            .iter()
+            .map(one_line_value)
+            .collect::<Vec<_>>()
+            .join(", "),
         Value::Object(fields) => {
             if let (2, Some(min), Some(max)) = (fields.len(), fields.get("min"), fields.get("max"))
             {

@@ -12,8 +12,8 @@ use kraftd_network::client::peer::{Cluster, Connection, PeerError, visit};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::fallback::Standby;
 use super::directory::ObserverDir;
+use super::fallback::Standby;
 use super::{Observer, PAUSE};
 use crate::inspection::clients::brokers;
 use crate::runtime::monitor::Monitor;
@@ -105,7 +105,10 @@ async fn describe(
     }
 
     Ok(cluster.map_err(|code| match code {
-        DENIED => (DiscoveryError::Denied, format!("the principal lacks {ALTER}")),
+        DENIED => (
+            DiscoveryError::Denied,
+            format!("the principal lacks {ALTER}"),
+        ),
         ErrorCode::UnsupportedVersion => (
             DiscoveryError::Unsupported,
             format!(
@@ -256,7 +259,9 @@ impl Observer {
                 _ if uses_standby && attempts == 0 => tracing::info!("{why}; trying again"),
                 _ if uses_standby => {}
                 (DiscoveryError::WrongPort, _) => bail!(FailureKind::Unreachable.with(why)),
-                (DiscoveryError::NoResponse, _) | (DiscoveryError::Rejected, None) if self.copies_once => {
+                (DiscoveryError::NoResponse, _) | (DiscoveryError::Rejected, None)
+                    if self.copies_once =>
+                {
                     bail!(FailureKind::Unreachable.with(why));
                 }
                 (DiscoveryError::Unsupported, None) if self.copies_once => {

@@ -123,7 +123,9 @@ impl LeaderConnection {
         let start = first.log_start;
         let end = Offset(first.high_watermark);
         if end <= Offset::ZERO || first.snapshot.is_some_and(|id| id.offset > end) {
-            return Err(leader_error("the leader does not know the high watermark yet"));
+            return Err(leader_error(
+                "the leader does not know the high watermark yet",
+            ));
         }
 
         // The copied log starts at `from`, after the snapshot `base`.
@@ -136,7 +138,10 @@ impl LeaderConnection {
             // The leader's log starts at offset 0, but a Fetch there would get the snapshot again,
             // so start at offset 1.
             Some(_) if start == Offset::ZERO => (Offset(1), None),
-            Some(newest) => (start, Some(self.copy_oldest_snapshot(dir, start, newest).await?)),
+            Some(newest) => (
+                start,
+                Some(self.copy_oldest_snapshot(dir, start, newest).await?),
+            ),
         };
         if let Some(newest) = first.snapshot
             && self.purpose == CopyPurpose::Node
@@ -247,9 +252,10 @@ impl LeaderConnection {
 
         match self.call(request).await? {
             Response::Fetch(response) if response.error == RaftError::None => Ok(response),
-            Response::Fetch(other) => {
-                Err(leader_error(format!("Fetch failed with {}", other.error.code())))
-            }
+            Response::Fetch(other) => Err(leader_error(format!(
+                "Fetch failed with {}",
+                other.error.code()
+            ))),
             _ => Err(leader_error(WRONG_API_ERROR)),
         }
     }
@@ -257,7 +263,11 @@ impl LeaderConnection {
     async fn require_snapshot(&mut self, dir: &Path, id: OffsetAndEpoch) -> Result<(), Failure> {
         let exists = self.copy_snapshot(dir, id).await?;
         let missing = format!("the leader deleted its snapshot at offset {}", id.offset);
-        if exists { Ok(()) } else { Err(leader_error(missing)) }
+        if exists {
+            Ok(())
+        } else {
+            Err(leader_error(missing))
+        }
     }
 
     /// Copies the snapshot `id` into `dir`. Returns whether the leader has it.
@@ -284,7 +294,9 @@ impl LeaderConnection {
             };
             let is_too_large = slice.size.unsigned_abs() > COPY_BYTES_MAX;
             if slice.position != position || slice.bytes.is_empty() || is_too_large {
-                return Err(leader_error("the leader sent an invalid part of a snapshot"));
+                return Err(leader_error(
+                    "the leader sent an invalid part of a snapshot",
+                ));
             }
 
             position += slice.bytes.len() as i64;

@@ -74,7 +74,8 @@ impl Journal {
         mut records: Vec<Vec<u8>>,
         time: Timestamp,
     ) -> anyhow::Result<()> {
-        let needs_record = self.end == FIRST_SNAPSHOT_ID.offset || age_ms(self.time, time) >= NO_OP_INTERVAL_MS;
+        let needs_record =
+            self.end == FIRST_SNAPSHOT_ID.offset || age_ms(self.time, time) >= NO_OP_INTERVAL_MS;
         if records.is_empty() && needs_record {
             records.extend(Record::from(NoOpRecord::default()).at(0).encode());
         }

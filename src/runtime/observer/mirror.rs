@@ -198,7 +198,10 @@ impl Mirror {
         let since = self.blocked_at.unwrap_or(now);
         self.blocked_at = tail.is_at_invalid_bytes.then_some(since);
         self.tail = Some((tail, comparison));
-        if self.blocked_at.is_some_and(|at| now.since(at) > RESCAN_INTERVAL_MS) {
+        if self
+            .blocked_at
+            .is_some_and(|at| now.since(at) > RESCAN_INTERVAL_MS)
+        {
             let dir = self.source.dir().display();
             let text = format!("{dir} has a damaged or unfinished batch: see `kraftd fsck`");
             return Err(FailureKind::Unreadable.with(text));

@@ -34,9 +34,9 @@ use kraftd_storage::directory::{OpenedDirectories, PARTITION_DIR};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use self::download::{LeaderConnection, CopyPurpose};
-pub use self::follow::Follow;
 use self::directory::ObserverDir;
+use self::download::{CopyPurpose, LeaderConnection};
+pub use self::follow::Follow;
 pub use self::sickness::Entrance;
 use self::stall::StallDetector;
 use super::client::Client;

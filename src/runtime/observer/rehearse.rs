@@ -41,7 +41,9 @@ pub(super) fn spawn(
             let stepped = match &mut running {
                 _ if !published.is_current => Ok(()),
                 Some(running) => running.catch_up(&published),
-                None => LiveRehearsal::new(&live, &published, &settings).map(|new| running = Some(new)),
+                None => {
+                    LiveRehearsal::new(&live, &published, &settings).map(|new| running = Some(new))
+                }
             };
             drop(published);
             if let Err(why) = stepped {

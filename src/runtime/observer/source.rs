@@ -214,7 +214,11 @@ impl Observer {
             let source = source.clone();
             let retention = parts::retention(config);
             let open = move || Mirror::open(source, &dir, end, retention);
-            let opened = process.thread.run(open).await.map_err(|_| anyhow!(PANIC_MESSAGE))?;
+            let opened = process
+                .thread
+                .run(open)
+                .await
+                .map_err(|_| anyhow!(PANIC_MESSAGE))?;
 
             let mut publisher = MirrorPublisher {
                 mirror: opened?,

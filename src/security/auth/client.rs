@@ -63,9 +63,9 @@ impl ClientLogin {
         let own = scope.for_mechanism(&name);
         let entry = mechanisms::jaas_entry(&own, mechanism, &name)?;
 
-        let handler = scope
-            .set(HANDLER_CONFIG)
-            .and_then(|class| mechanisms::refuse_plugin(scope, HANDLER_CONFIG, BUILT_IN_HANDLER, class.0.trim()));
+        let handler = scope.set(HANDLER_CONFIG).and_then(|class| {
+            mechanisms::refuse_plugin(scope, HANDLER_CONFIG, BUILT_IN_HANDLER, class.0.trim())
+        });
         let mut findings = Vec::from_iter(handler);
 
         let credential = match mechanism {
@@ -201,7 +201,12 @@ fn jaas_option<'a>(entry: &'a Entry, key: &str) -> &'a str {
 
 /// Warns if the entry does not accept the node's own user: controllers usually share one
 /// configuration.
-fn check_accepts_local_user(scope: &Scope, entry: &Entry, name: &str, password: &str) -> Option<Finding> {
+fn check_accepts_local_user(
+    scope: &Scope,
+    entry: &Entry,
+    name: &str,
+    password: &str,
+) -> Option<Finding> {
     let is_known = plain::Users::new(entry).check(name, password) == Some(true);
     if is_known || name.is_empty() {
         return None;

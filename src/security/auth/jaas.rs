@@ -12,7 +12,12 @@ use kraftd_config::{Finding, Scope, Severity};
 pub(super) const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 pub(super) const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 pub(super) const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule";
-const BUILT_IN_MODULES: [&str; 4] = [PLAIN_MODULE, SCRAM_MODULE, KERBEROS_MODULE, oauth::LOGIN_MODULE];
+const BUILT_IN_MODULES: [&str; 4] = [
+    PLAIN_MODULE,
+    SCRAM_MODULE,
+    KERBEROS_MODULE,
+    oauth::LOGIN_MODULE,
+];
 
 /// The entry of the mechanism `name`, whose login module is `module`. `scope` is the scope of the
 /// mechanism.
@@ -64,7 +69,12 @@ pub(super) fn find(scope: &Scope, name: &str, module: &str) -> Result<Entry, Fin
 
 /// Merges the options of all entries with the login module `module`. The first value of each option
 /// counts.
-fn merge_entries(scope: &Scope, entries: &[Entry], name: &str, module: &str) -> Result<Entry, Finding> {
+fn merge_entries(
+    scope: &Scope,
+    entries: &[Entry],
+    name: &str,
+    module: &str,
+) -> Result<Entry, Finding> {
     let is_plugin = |entry: &Entry| !BUILT_IN_MODULES.contains(&entry.module.as_str());
     if let Some(at) = entries.iter().position(is_plugin) {
         // The message omits the module's name: it may be a password that an unpaired quote has
@@ -112,7 +122,9 @@ mod tests {
     /// The entry of a mechanism on the listener CONTROLLER, with this file.
     fn found(text: &str, module: &str, is_for_client: bool) -> Result<Entry, String> {
         let path = tempfile::NamedTempFile::new().unwrap();
-        let text = text.replace("PLAIN", PLAIN_MODULE).replace("SCRAM", SCRAM_MODULE);
+        let text = text
+            .replace("PLAIN", PLAIN_MODULE)
+            .replace("SCRAM", SCRAM_MODULE);
         std::fs::write(&path, text).unwrap();
         let options = format!("-Dsecret=s3 -D{PROPERTY}=={}", path.path().display());
         let mut file = File::read(&Options::of(&options)).unwrap();
@@ -148,7 +160,11 @@ mod tests {
         let user =
             |module, is_client| found(text, module, is_client).unwrap().options["username"].clone();
         assert_eq!(
-            [user(PLAIN_MODULE, false), user(SCRAM_MODULE, false), user(SCRAM_MODULE, true)],
+            [
+                user(PLAIN_MODULE, false),
+                user(SCRAM_MODULE, false),
+                user(SCRAM_MODULE, true)
+            ],
             ["p", "s", "c"]
         );
         assert!(

@@ -281,7 +281,8 @@ pub(super) fn jaas_entry(
     mechanism: Mechanism,
     name: &str,
 ) -> Result<Entry, Vec<Finding>> {
-    let entry = jaas::find(scope, name, mechanism.login_module()).map_err(|finding| vec![finding])?;
+    let entry =
+        jaas::find(scope, name, mechanism.login_module()).map_err(|finding| vec![finding])?;
     let plugins = mechanism.class_configs().iter();
     let plugins: Vec<_> = plugins
         .filter_map(|(key, class)| refuse_plugin(scope, key, class, scope.own(key)?.0.trim()))
@@ -294,7 +295,12 @@ pub(super) fn jaas_entry(
 }
 
 /// A finding if the config `key` names a `class` other than `builtin`, which kraftd implements.
-pub(super) fn refuse_plugin(scope: &Scope, key: &str, builtin: &str, class: &str) -> Option<Finding> {
+pub(super) fn refuse_plugin(
+    scope: &Scope,
+    key: &str,
+    builtin: &str,
+    class: &str,
+) -> Option<Finding> {
     let fix = "remove the config to use Kafka's default class, which is built in";
     (class != builtin).then(|| {
         let key = scope.name_of(key);

@@ -52,6 +52,6 @@ pub(crate) use error::{DecryptError, ForeignFormat, PemError, StoreError};
 pub(crate) use passwords::decrypt_key;
 pub(crate) use stores::{pem_certificates, pem_key, read_store};
 pub(crate) use x509::{
-    Algorithm, Certificate, Extensions, GeneralName, KeyType, Name, SubjectFormat, Pss, PublicKey, normalize_name,
-    is_host_name,
+    Algorithm, Certificate, Extensions, GeneralName, KeyType, Name, Pss, PublicKey, SubjectFormat,
+    is_host_name, normalize_name,
 };

@@ -63,7 +63,11 @@ pub(super) fn decrypt(
 
     let plain = password_encodings(password).find_map(|password| {
         let derive = |purpose, length| derive::<Sha1>(&password, salt, rounds, purpose, length);
-        der::from_ber(&cipher(&derive(PURPOSE_KEY, key_bytes), &derive(PURPOSE_IV, 8), bytes)?)
+        der::from_ber(&cipher(
+            &derive(PURPOSE_KEY, key_bytes),
+            &derive(PURPOSE_IV, 8),
+            bytes,
+        )?)
     });
     plain.ok_or(DecryptError::Password)
 }
@@ -128,8 +132,8 @@ pub(super) fn check_mac(mac: Value<'_>, bytes: &[u8], password: &str) -> Result<
         _ => return Err(DecryptError::Unsupported),
     };
 
-    let fits =
-        password_encodings(password).any(|encoded| compute(&encoded, salt, rounds, bytes) == expected);
+    let fits = password_encodings(password)
+        .any(|encoded| compute(&encoded, salt, rounds, bytes) == expected);
     fits.then_some(()).ok_or(DecryptError::Password)
 }
 
@@ -139,7 +143,13 @@ fn compute_mac<D: Digest + BlockSizeUser>(
     rounds: u32,
     bytes: &[u8],
 ) -> Vec<u8> {
-    let key = derive::<D>(password, salt, rounds, PURPOSE_MAC, <D as Digest>::output_size());
+    let key = derive::<D>(
+        password,
+        salt,
+        rounds,
+        PURPOSE_MAC,
+        <D as Digest>::output_size(),
+    );
     let mac = SimpleHmac::<D>::new_from_slice(&key).expect("HMAC takes keys of any length");
     mac.chain_update(bytes).finalize().into_bytes().to_vec()
 }

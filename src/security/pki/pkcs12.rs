@@ -69,7 +69,8 @@ pub(super) fn read(
                     .ok_or(StoreError::Damaged)?;
             }
             (ENCRYPTED_DATA_OID, Some(password)) => {
-                let (algorithm, bytes) = split_encrypted_data(content).ok_or(StoreError::Damaged)?;
+                let (algorithm, bytes) =
+                    split_encrypted_data(content).ok_or(StoreError::Damaged)?;
                 let part = passwords::decrypt(algorithm, &bytes, password)?;
                 bags.add(&part).ok_or(StoreError::Password)?;
             }
@@ -134,7 +135,8 @@ impl SafeBags {
     }
 
     fn content(self, key_password: Option<&str>) -> Result<StoreContent, StoreError> {
-        let alias = |bag: &SafeBag, at: usize| bag.name.clone().unwrap_or_else(|| (at + 1).to_string());
+        let alias =
+            |bag: &SafeBag, at: usize| bag.name.clone().unwrap_or_else(|| (at + 1).to_string());
         let mut content = StoreContent::default();
         let readable = self.certificates.iter();
         let readable =

@@ -112,7 +112,8 @@ fn account_file(name: &str, other: Option<&str>) -> anyhow::Result<String> {
 }
 
 fn pod_namespace() -> anyhow::Result<String> {
-    let name = env_variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
+    let name =
+        env_variable("KUBERNETES_NAMESPACE").map_or_else(|| account_file("namespace", None), Ok);
     let name = name.map_err(|error| anyhow!("the variable has no namespace, and {error:#}"))?;
     let shown = quote(&name);
     ensure!(is_name(&name), "the pod's namespace \"{shown}\" is invalid");

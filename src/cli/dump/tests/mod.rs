@@ -191,7 +191,10 @@ fn offsets_types_and_topics_select_records() {
     one.topic = Some("b".into());
     assert_eq!(lines(one).len(), 2);
     for bad in ["x..1", "3..1", "-1..", ""] {
-        assert!(bad.is_empty() || bad.parse::<OffsetRange>().is_err(), "{bad}");
+        assert!(
+            bad.is_empty() || bad.parse::<OffsetRange>().is_err(),
+            "{bad}"
+        );
     }
     assert!("LEADERCHANGE".parse::<Type>().is_ok());
     assert!("nothing".parse::<Type>().is_err());

@@ -68,7 +68,8 @@ impl Change {
     fn text_without_subject(&self, style: Style) -> String {
         match self {
             Self::Config(config) if config.kind == ConfigKind::Plain && style == Style::Line => {
-                let short = || value_change(config.values.map(|text| short_value(&config.key, text)));
+                let short =
+                    || value_change(config.values.map(|text| short_value(&config.key, text)));
                 let both = config.values.both();
                 let long = both.and_then(|(old, new)| long_value_diff(old, new));
                 long.unwrap_or_else(short)
@@ -257,7 +258,8 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
     };
     fields.sort_by_key(|field| !matches!(field, F::Leader | F::LeaderEpoch));
 
-    let list = |name: &str, old: &[i32], new: &[i32]| field_change(name, id_list(old), id_list(new));
+    let list =
+        |name: &str, old: &[i32], new: &[i32]| field_change(name, id_list(old), id_list(new));
     let how = election_suffix(change);
     let isr = match change.isr_change() {
         (true, false) => "ISR shrank",
@@ -305,7 +307,9 @@ fn changed_partition(change: &PartitionChange, is_full: bool) -> Vec<String> {
             F::Recovering => "recovered".to_owned(),
             // Every change bumps the partition epoch, so it is shown only if it alone differs.
             F::PartitionEpoch if fields.len() > 1 => return None,
-            F::PartitionEpoch => field_change("partition epoch", a.partition_epoch, b.partition_epoch),
+            F::PartitionEpoch => {
+                field_change("partition epoch", a.partition_epoch, b.partition_epoch)
+            }
         })
     });
     clauses.collect()

@@ -158,7 +158,10 @@ fn entries_set_by(action: &Action, change: &Change) -> Vec<(MetadataEntry, Entry
             Vec::from_iter(keys.iter().map(|key| config(target, key, None)))
         }
         Action::SetQuota(entity, key, value) => {
-            vec![(MetadataEntry::Quota(entity.clone(), key.clone()), value.clone())]
+            vec![(
+                MetadataEntry::Quota(entity.clone(), key.clone()),
+                value.clone(),
+            )]
         }
         Action::AddAcl(acl) => vec![(MetadataEntry::Acl(acl.clone()), Some(String::new()))],
         Action::RemoveAcl(acl) => vec![(MetadataEntry::Acl(acl.clone()), None)],

@@ -36,7 +36,11 @@ pub(super) fn insert_steps<'e>(
     all
 }
 
-fn restored_defaults(now: &Image, defaults: &ReportedDefaults, steps: &[Step<'_>]) -> RestoredDefaults {
+fn restored_defaults(
+    now: &Image,
+    defaults: &ReportedDefaults,
+    steps: &[Step<'_>],
+) -> RestoredDefaults {
     let mut coming = RestoredDefaults::new();
     for edit in steps.iter().filter_map(Step::config_edit) {
         if edit.resource.kind == configs::BROKER

@@ -260,7 +260,11 @@ impl<'e> UndoPlanner<'_, 'e> {
     }
 
     /// The configs that can be set on the recreated topic. Adds a note for each config that cannot.
-    fn settable_configs(&self, definition: &Definition, notes: &mut Vec<String>) -> Vec<(String, String)> {
+    fn settable_configs(
+        &self,
+        definition: &Definition,
+        notes: &mut Vec<String>,
+    ) -> Vec<(String, String)> {
         let configs = definition.configs.iter().cloned();
         let (settable, refused): (Vec<_>, Vec<_>) =
             configs.partition(|(key, value)| is_settable(self.now, configs::TOPIC, key, value));

@@ -27,12 +27,14 @@ fn changed_entry(change: &Change) -> Option<(MetadataEntry<'_>, [Option<String>;
             let entry = MetadataEntry::Config(*kind, name, &config.key, config.topic_id);
             (entry, config.values.map(String::clone))
         }
-        Change::Quota(entity, key, values) => {
-            (MetadataEntry::Quota(entity, key), values.map(f64::to_string))
-        }
-        Change::Acl(_, acls) if acls.both().is_none() => {
-            (MetadataEntry::Acl(acls.iter().next()?), acls.map(|_| String::new()))
-        }
+        Change::Quota(entity, key, values) => (
+            MetadataEntry::Quota(entity, key),
+            values.map(f64::to_string),
+        ),
+        Change::Acl(_, acls) if acls.both().is_none() => (
+            MetadataEntry::Acl(acls.iter().next()?),
+            acls.map(|_| String::new()),
+        ),
         _ => return None,
     })
 }

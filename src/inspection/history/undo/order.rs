@@ -45,16 +45,18 @@ const TOPIC_REMOVAL: OverrideOrder = OverrideOrder::Removes(Reverse(ConfigLevel:
 /// Moves the steps that can erase messages to the end. All other steps keep their order.
 pub(super) fn sort(now: &Image, steps: &mut [Step<'_>]) {
     let has_late_default = steps.iter().any(|step| match step_order(now, step) {
-        StepOrder::LatePolicy(OverrideOrder::Sets(level) | OverrideOrder::Removes(Reverse(level))) => {
-            level != ConfigLevel::Topic
-        }
+        StepOrder::LatePolicy(
+            OverrideOrder::Sets(level) | OverrideOrder::Removes(Reverse(level)),
+        ) => level != ConfigLevel::Topic,
         _ => false,
     });
 
     steps.sort_by_cached_key(|step| match step_order(now, step) {
         // Without its override, the topic would inherit a default policy that a later step
         // replaces.
-        StepOrder::EarlyPolicy(TOPIC_REMOVAL) if has_late_default => StepOrder::LatePolicy(TOPIC_REMOVAL),
+        StepOrder::EarlyPolicy(TOPIC_REMOVAL) if has_late_default => {
+            StepOrder::LatePolicy(TOPIC_REMOVAL)
+        }
         other => other,
     });
 }

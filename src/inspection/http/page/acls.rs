@@ -93,7 +93,10 @@ pub(super) fn list(page: &Page<'_>, size: Size) -> Html {
             || (acl.is_prefixed() && term.starts_with(&acl.resource_name))
             || (is_of_found_topic && acl.resource_name == WILDCARD);
         let implied_rank = (covers_term || is_of_found_topic).then_some(Rank::OtherValue);
-        let Some(rank) = term.rank(|values| add_search_values(acl, values)).or(implied_rank) else {
+        let Some(rank) = term
+            .rank(|values| add_search_values(acl, values))
+            .or(implied_rank)
+        else {
             continue;
         };
 
@@ -169,7 +172,9 @@ fn access_form(page: &Page<'_>, topic: &str) -> Html {
     };
     let operations = TOPIC_OPERATIONS.map(|name| (name, name));
     let operations = [&operations[..], &CLIENT_CHOICES].concat();
-    let has_further = OPTIONAL_FIELDS.iter().any(|(name, _)| value(name).is_some())
+    let has_further = OPTIONAL_FIELDS
+        .iter()
+        .any(|(name, _)| value(name).is_some())
         || value(NO_ACL_FIELD).is_some();
 
     html! {

@@ -199,7 +199,10 @@ fn tooltip(page: &Page<'_>, column: Column) -> String {
     };
 
     match column.peaks.worst_offset() {
-        Some(_) => format!("unknown, {why_unknown}, last seen: {}", peaks_text(column.peaks)),
+        Some(_) => format!(
+            "unknown, {why_unknown}, last seen: {}",
+            peaks_text(column.peaks)
+        ),
         None => format!("unknown, {why_unknown}"),
     }
 }

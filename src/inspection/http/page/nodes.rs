@@ -271,7 +271,9 @@ fn broker_state(page: &Page<'_>, id: NodeId) -> (Severity, &'static str) {
         BrokerPhase::Fenced => (Degraded, "fenced"),
         BrokerPhase::ShuttingDown => (Degraded, SHUTTING_DOWN),
         BrokerPhase::Active if has_problem(Check::BrokerSilent) => (Degraded, "silent"),
-        BrokerPhase::Active if is_demoted(page, id) => (page.healthy_severity(), page.healthy_label("demoted")),
+        BrokerPhase::Active if is_demoted(page, id) => {
+            (page.healthy_severity(), page.healthy_label("demoted"))
+        }
         BrokerPhase::Active => (page.healthy_severity(), page.healthy_label(ACTIVE)),
     };
 
@@ -319,7 +321,9 @@ pub(super) fn broker_page(page: &Page<'_>) -> Result<Html, Error> {
         broker: Some(id),
         ..Filter::default()
     };
-    let cells = BROKER_COLUMNS.into_iter().zip(broker_cells(page, NodeId(id)));
+    let cells = BROKER_COLUMNS
+        .into_iter()
+        .zip(broker_cells(page, NodeId(id)));
     // The title already has the first column, which is the id.
     let cells = cells.skip(1).filter(|(_, cell)| !is_blank(cell));
 

@@ -181,7 +181,8 @@ pub(super) fn broker_table(page: &Page<'_>, id: i32) -> Html {
     for found in page.image.partitions_possibly_on(&[id]) {
         let min_isr = defaults.with_config(found.topic.config());
         let rank = ranks.get_or_compute(found.state, min_isr.topic_override, || {
-            let rank = worst_condition(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
+            let rank =
+                worst_condition(page, found).map_or(Condition::ALL.len(), |worst| worst as usize);
             found.state.has_replica(id).then_some(rank)
         });
         let Some(rank) = *rank else { continue };

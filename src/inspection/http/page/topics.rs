@@ -104,7 +104,12 @@ fn short_value(key: &str, value: &str) -> String {
 
 /// Adds the values by which a search finds a topic. `healthy_label` is the state shown for a
 /// healthy topic.
-fn add_search_values(page: &Page<'_>, topic: TopicRef<'_>, healthy_label: &str, values: &mut Values<'_>) {
+fn add_search_values(
+    page: &Page<'_>,
+    topic: TopicRef<'_>,
+    healthy_label: &str,
+    values: &mut Values<'_>,
+) {
     values.name(topic.name());
     values.id(topic.id());
     values.number(topic.partition_count());
@@ -144,7 +149,8 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
     let sort = page.query.get("sort");
     let healthy_label = page.healthy_label(ONLINE);
     let found = page.image.topics_unordered().filter_map(|topic| {
-        let describe = |values: &mut Values<'_>| add_search_values(page, topic, healthy_label, values);
+        let describe =
+            |values: &mut Values<'_>| add_search_values(page, topic, healthy_label, values);
         Some((topic, page.term.rank(describe)?))
     });
 
@@ -172,7 +178,8 @@ fn first_matches<'a>(page: &Page<'a>, limit: usize) -> (Vec<&'a str>, usize) {
             continue;
         }
 
-        let rank = plain.or_else(|| worst_condition(page, topic).map(|(condition, _)| weight(condition)));
+        let rank =
+            plain.or_else(|| worst_condition(page, topic).map(|(condition, _)| weight(condition)));
         let own = key(rank.unwrap_or(0));
         if first.len() < limit {
             first.push(own);

@@ -127,7 +127,11 @@ pub(super) fn view(page: &Page<'_>) -> Result<Html, Error> {
 }
 
 /// The changes from `first` to `last`, or why the page does not undo them.
-fn select_changes<'a>(page: &'a Page<'_>, first: Offset, last: Offset) -> Result<UndoSelection<'a>, String> {
+fn select_changes<'a>(
+    page: &'a Page<'_>,
+    first: Offset,
+    last: Offset,
+) -> Result<UndoSelection<'a>, String> {
     let topic = page.query.get("topic");
     let filter = Filter {
         topic: topic.map(str::to_owned),

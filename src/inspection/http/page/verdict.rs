@@ -326,7 +326,11 @@ pub(super) fn can_stop(page: &Page<'_>, id: i32) -> Html {
     }
 }
 
-fn render_explanation(explanation: &Explanation, shared: &[SharedRemedy<'_>], at: Bootstrap<'_>) -> Html {
+fn render_explanation(
+    explanation: &Explanation,
+    shared: &[SharedRemedy<'_>],
+    at: Bootstrap<'_>,
+) -> Html {
     html! {
         li {
             p { (state(Severity::of(explanation.condition), &explanation.text)) }

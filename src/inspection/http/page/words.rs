@@ -21,7 +21,8 @@ const MINUTE_MS: u64 = 60_000;
 /// White space that a browser would merge, or show like a single space.
 static UNUSUAL_SPACES: LazyLock<Regex> = LazyLock::new(|| compile_regex(r"\s{2,}|[^\S ]"));
 /// The white space of [`UNUSUAL_SPACES`], and also a space at either end of a value.
-static UNUSUAL_VALUE_SPACES: LazyLock<Regex> = LazyLock::new(|| compile_regex(r"\s{2,}|[^\S ]|^ | $"));
+static UNUSUAL_VALUE_SPACES: LazyLock<Regex> =
+    LazyLock::new(|| compile_regex(r"\s{2,}|[^\S ]|^ | $"));
 
 fn compile_regex(text: &str) -> Regex {
     Regex::new(text).expect("the pattern is valid")

@@ -195,7 +195,11 @@ impl Connection {
                     .collect();
                 return Ok(Ok(Settings { node, values }));
             }
-            match result.error_message.as_deref().and_then(parse_expected_broker_id) {
+            match result
+                .error_message
+                .as_deref()
+                .and_then(parse_expected_broker_id)
+            {
                 Some(expected) => node = expected,
                 None => return Ok(Err(ErrorCode::of(result.error_code))),
             }

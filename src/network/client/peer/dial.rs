@@ -168,6 +168,8 @@ mod tests {
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        assert!(!is_self_connected(&TcpStream::connect(address).await.unwrap()));
+        assert!(!is_self_connected(
+            &TcpStream::connect(address).await.unwrap()
+        ));
     }
 }

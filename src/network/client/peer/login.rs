@@ -9,7 +9,7 @@ use kraftd_core::types::{ErrorCode, quote};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::Instant;
 
-use super::errors::{PeerError, handshake_error, rejected, transient_error, text_of};
+use super::errors::{PeerError, handshake_error, rejected, text_of, transient_error};
 use super::protocol::request_frame;
 use super::steps::StepTimeout;
 use crate::wire::check::{Cursor, ShapeFault};
@@ -73,7 +73,11 @@ pub(super) async fn authenticate(
             let token = exchange.step(&challenge);
             (exchange, token)
         });
-        let stepped = async { stepped.await.map_err(|error| transient_error(error.to_string())) };
+        let stepped = async {
+            stepped
+                .await
+                .map_err(|error| transient_error(error.to_string()))
+        };
         let (back, token) = steps.run("SASL token", stepped).await?;
         exchange = back;
         let Some(token) = token.map_err(|error| rejected(error.to_string()))? else {
@@ -149,7 +153,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SaslChannel<'_, S> {
         version: i16,
         request: &impl Encodable,
     ) -> Result<Bytes, PeerError> {
-        let closed = || transient_error("the other side closed the connection during authentication");
+        let closed =
+            || transient_error("the other side closed the connection during authentication");
         let failed = |error: std::io::Error| match error.kind() {
             std::io::ErrorKind::UnexpectedEof => closed(),
             _ => handshake_error(&error, text_of(&error)),
@@ -165,7 +170,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SaslChannel<'_, S> {
 
         let length = self.stream.read_u32().await.map_err(failed)?;
         if !(4..=RESPONSE_BYTES_MAX).contains(&length) {
-            return Err(transient_error("the response to a SASL request has no valid length"));
+            return Err(transient_error(
+                "the response to a SASL request has no valid length",
+            ));
         }
 
         let mut answer = Vec::new();
@@ -177,7 +184,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SaslChannel<'_, S> {
 
         let mut cursor = Cursor::new(&answer);
         if cursor.int32().map_err(malformed_response)? != self.correlation {
-            return Err(transient_error("the SASL response has an unexpected correlation id"));
+            return Err(transient_error(
+                "the SASL response has an unexpected correlation id",
+            ));
         }
         self.correlation += 1;
 

@@ -193,7 +193,10 @@ async fn broker_port_message(mut broker: Connection, limit: Duration) -> String 
         endpoints.map(|(name, host, port)| format!("{name}://{}", HostPort { host, port }));
     match Vec::from_iter(listeners.take(SHOWN_LISTENERS_MAX)).join(",") {
         list if list.is_empty() => format!("{BROKER_PORT_ERROR}: {CONTROLLER_PORT_HINT}"),
-        list => format!("{BROKER_PORT_ERROR}: its controllers are at {}", OneLine(&list)),
+        list => format!(
+            "{BROKER_PORT_ERROR}: its controllers are at {}",
+            OneLine(&list)
+        ),
     }
 }
 

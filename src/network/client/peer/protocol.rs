@@ -304,7 +304,11 @@ impl Protocol {
         self.waiting.retain(|sent| sent.correlation != correlation);
     }
 
-    fn receive_versions(&mut self, waiting: InFlightRequest, body: &[u8]) -> Result<ReceivedFrame, Garbage> {
+    fn receive_versions(
+        &mut self,
+        waiting: InFlightRequest,
+        body: &[u8],
+    ) -> Result<ReceivedFrame, Garbage> {
         match responses::api_versions(waiting.version, body)? {
             Versions::Lower(max) if (0..waiting.version).contains(&max) => {
                 self.write_api_versions(max, waiting.deadline);

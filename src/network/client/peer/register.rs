@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::connection::{Connection, with_deadline};
 use super::errors::{PeerError, wrong_api_error};
 use super::protocol::FRAME_BYTES_MAX;
-use super::shared::{PeerSettings, PeerContext};
+use super::shared::{PeerContext, PeerSettings};
 use crate::wire::raft::client_requests::REGISTER_CONTROLLER;
 use crate::wire::raft::client_responses::decode;
 

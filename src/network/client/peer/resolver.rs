@@ -76,7 +76,9 @@ impl Resolver {
         limit: Duration,
     ) -> Result<Vec<SocketAddr>, PeerError> {
         let (mut lookup, known) = self.look_up(host, port);
-        let limit = known.as_ref().map_or(limit, |_| limit.min(CACHE_FALLBACK_DELAY));
+        let limit = known
+            .as_ref()
+            .map_or(limit, |_| limit.min(CACHE_FALLBACK_DELAY));
         match timeout(limit, lookup.wait_for(Option::is_some)).await {
             Ok(ended) => (ended.ok().and_then(|result| result.clone()))
                 .unwrap_or_else(|| Err(transient_error("the lookup of the host failed"))),
@@ -106,7 +108,9 @@ impl Resolver {
         let resolving = (self.resolve)(host.to_owned(), port);
         tokio::spawn(async move {
             sender.send_replace(Some(match resolving.await {
-                Ok(addresses) if addresses.is_empty() => Err(transient_error("the host has no address")),
+                Ok(addresses) if addresses.is_empty() => {
+                    Err(transient_error("the host has no address"))
+                }
                 Ok(addresses) => Ok(addresses),
                 Err(error) => Err(transient_error(format!("cannot resolve the host: {error}"))),
             }));

@@ -25,7 +25,9 @@ impl StepTimeout<'_> {
         self,
         step: impl Future<Output = Result<T, PeerError>>,
     ) -> Result<T, PeerError> {
-        let result = timeout(self.limit, step).await.map_err(|_| unresponsive_port())?;
+        let result = timeout(self.limit, step)
+            .await
+            .map_err(|_| unresponsive_port())?;
         result.inspect(|_| (self.progressed)())
     }
 
@@ -37,7 +39,8 @@ impl StepTimeout<'_> {
         step: impl Future<Output = Result<T, PeerError>>,
     ) -> Result<T, PeerError> {
         let result = timeout(self.limit, step).await;
-        let result = result.unwrap_or_else(|_| Err(transient_error(format!("no {lacking} in time"))));
+        let result =
+            result.unwrap_or_else(|_| Err(transient_error(format!("no {lacking} in time"))));
         result.inspect(|_| (self.progressed)())
     }
 }

@@ -75,7 +75,8 @@ impl Rules {
     /// # Errors
     /// The invalid rule and the reason.
     pub(super) fn parse(texts: &[String], realm: &str) -> Result<Self, InvalidRule> {
-        let syntax = Regex::new(RULE_PATTERN).expect("RULE is a constant, valid regular expression");
+        let syntax =
+            Regex::new(RULE_PATTERN).expect("RULE is a constant, valid regular expression");
 
         let mut rules = Vec::new();
         for text in texts {

@@ -9,7 +9,9 @@ use libgssapi::credential::CredUsage;
 use super::client::run_blocking;
 use super::error::GssapiError;
 use super::names::Rules;
-use super::{KerberosIdentity, NO_SECURITY_LAYER, acquire_credentials, default_realm, display_name};
+use super::{
+    KerberosIdentity, NO_SECURITY_LAYER, acquire_credentials, default_realm, display_name,
+};
 use crate::auth::jaas::{Entry, jaas_finding};
 use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep, finding};
 use kraftd_config::{Finding, Scope, Severity};
@@ -78,8 +80,10 @@ enum State {
 impl ServerExchange for Exchange {
     fn step(&mut self, token: &[u8], _: Timestamp) -> Result<ServerStep, LoginError> {
         let result = match std::mem::replace(&mut self.state, State::Over) {
-            State::Start => run_blocking(|| acquire_credentials(&self.acceptor.principal, CredUsage::Accept))
-                .and_then(|keys| self.accept(ServerCtx::new(Some(keys)), token)),
+            State::Start => {
+                run_blocking(|| acquire_credentials(&self.acceptor.principal, CredUsage::Accept))
+                    .and_then(|keys| self.accept(ServerCtx::new(Some(keys)), token))
+            }
             State::Tickets(context) => self.accept(context, token),
             State::Established(context) if token.is_empty() => self.offer_security_layers(context),
             State::Established(_) => Err(GssapiError::ExpectedEmptyToken),

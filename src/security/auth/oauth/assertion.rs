@@ -86,7 +86,13 @@ fn config_path(report: &mut Report<'_>, name: &str, jvm: &Options) -> Option<Pat
     let path = config_text(report.scope, name)?;
     let path = std::path::absolute(&path).unwrap_or_else(|_| path.into());
     let key = format!("{CONFIG_PREFIX}{name}");
-    check_allowed(report, &key, &path.to_string_lossy(), jvm, ALLOWED_FILES_PROPERTY);
+    check_allowed(
+        report,
+        &key,
+        &path.to_string_lossy(),
+        jvm,
+        ALLOWED_FILES_PROPERTY,
+    );
     Some(path)
 }
 
@@ -110,7 +116,12 @@ impl Assertion {
             return None;
         };
 
-        let claim = |name: &str| Some((name.into(), config_text(scope, &format!("claim.{name}"))?.into()));
+        let claim = |name: &str| {
+            Some((
+                name.into(),
+                config_text(scope, &format!("claim.{name}"))?.into(),
+            ))
+        };
         let seconds = |name: &str| scope.number(&format!("{CONFIG_PREFIX}claim.{name}.seconds"));
         let algorithm = match config_text(scope, "algorithm") {
             Some(name) if name.eq_ignore_ascii_case("ES256") => Algorithm::ES256,
@@ -167,7 +178,8 @@ impl Signer {
         let mut header = Claims::new();
         let mut claims = self.claims.clone();
         if let Some(path) = &self.template {
-            let [more_header, more_claims] = load_file("template.file", path, read, parse_template)?;
+            let [more_header, more_claims] =
+                load_file("template.file", path, read, parse_template)?;
             header.extend(more_header);
             claims.extend(more_claims);
         }

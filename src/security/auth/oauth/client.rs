@@ -99,7 +99,12 @@ impl TokenSource {
             Some(HANDLER_ENDPOINT) => (read_endpoint(&mut report, options, jvm), "extension_"),
             Some(_) => {
                 let fix = format!("set it to {HANDLER_ENDPOINT}");
-                report.add_shown(Severity::Unsupported, HANDLER_CONFIG, JAVA_PLUGIN_RULE, &fix);
+                report.add_shown(
+                    Severity::Unsupported,
+                    HANDLER_CONFIG,
+                    JAVA_PLUGIN_RULE,
+                    &fix,
+                );
                 (None, "extension_")
             }
         };
@@ -190,7 +195,8 @@ fn read_unsecured(report: &mut Report<'_>, options: &BTreeMap<String, String>) -
         Err(error) => {
             let peers = report.scope.peers();
             let rule = format!("yields no token for authenticating to {peers}: {error}");
-            let fix = format!("correct the JAAS options, or set {HANDLER_CONFIG} to {HANDLER_ENDPOINT}");
+            let fix =
+                format!("correct the JAAS options, or set {HANDLER_CONFIG} to {HANDLER_ENDPOINT}");
             report.add_hidden(Severity::Unsupported, JAAS_CONFIG, &rule, &fix);
             None
         }
@@ -207,7 +213,10 @@ fn read_endpoint(
     let endpoint = Endpoint::read(report, "sasl.oauthbearer.token.endpoint.url", jvm);
     let class = |key: &str| {
         let class = scope.text(key).unwrap_or_default();
-        class.strip_prefix(JAVA_PACKAGE).unwrap_or_default().to_owned()
+        class
+            .strip_prefix(JAVA_PACKAGE)
+            .unwrap_or_default()
+            .to_owned()
     };
 
     // Kafka's validators differ only in how much of its own token a client checks before the server

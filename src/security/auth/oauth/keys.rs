@@ -183,9 +183,8 @@ impl KeyMaterial {
             ("EC", "P-384") => return ec(48, Algorithm::ES384),
             ("EC", "P-521") => return ec_point(jwk, 66).map(Self::P521),
             ("OKP", "Ed25519") => DecodingKey::from_ed_der(&member_bytes(jwk, "x")?),
-            ("oct", _) => {
-                DecodingKey::from_secret(&member_bytes(jwk, "k")?).map_err(|_| JwkError::EmptySecret)?
-            }
+            ("oct", _) => DecodingKey::from_secret(&member_bytes(jwk, "k")?)
+                .map_err(|_| JwkError::EmptySecret)?,
             ("RSA", _) => {
                 let modulus = member_number(jwk, "n")?;
                 let unused = modulus.first().map_or(0, |byte| byte.leading_zeros());

@@ -40,7 +40,10 @@ impl Proxies {
     pub fn new(jvm: &Options) -> Self {
         let direct = match jvm.property("http.nonProxyHosts") {
             Some("") => String::new(),
-            hosts => format!("{}|{LOOPBACK_PATTERNS}", hosts.unwrap_or_default().to_lowercase()),
+            hosts => format!(
+                "{}|{LOOPBACK_PATTERNS}",
+                hosts.unwrap_or_default().to_lowercase()
+            ),
         };
         let socks_host = jvm.property("socksProxyHost");
         Self {

@@ -164,7 +164,10 @@ impl Grant {
 
     /// An assertion as the grant (RFC 7523, section 2.1). Kafka reads no JAAS options for it.
     pub(super) fn of_assertion(report: &mut Report<'_>, jvm: &Options) -> Option<Self> {
-        let scopes = report.scope.text(SCOPE_CONFIG).filter(|text| !text.is_empty());
+        let scopes = report
+            .scope
+            .text(SCOPE_CONFIG)
+            .filter(|text| !text.is_empty());
         let fields = [
             ("grant_type", Some(JWT_GRANT_TYPE)),
             ("scope", scopes.as_deref()),

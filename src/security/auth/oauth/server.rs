@@ -14,7 +14,9 @@ use super::message;
 use super::proxy::Proxies;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
-use crate::auth::{JAVA_PLUGIN_RULE, Login, LoginError, SaslServerError, ServerExchange, ServerStep};
+use crate::auth::{
+    JAVA_PLUGIN_RULE, Login, LoginError, SaslServerError, ServerExchange, ServerStep,
+};
 use kraftd_config::jvm::{self, Options};
 use kraftd_config::report::Report;
 use kraftd_config::{Finding, Scope, Severity};
@@ -89,7 +91,12 @@ impl Validator {
             Some(HANDLER_SIGNED) => read_signed(&mut report, jaas, jvm),
             Some(_) => {
                 let fix = format!("set it to {HANDLER_SIGNED}");
-                report.add_shown(Severity::Unsupported, HANDLER_CONFIG, JAVA_PLUGIN_RULE, &fix);
+                report.add_shown(
+                    Severity::Unsupported,
+                    HANDLER_CONFIG,
+                    JAVA_PLUGIN_RULE,
+                    &fix,
+                );
                 None
             }
         };

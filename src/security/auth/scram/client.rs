@@ -3,7 +3,7 @@
 use kraftd_core::types::scram::ScramMechanism;
 
 use super::messages::{ServerFinal, ServerFirst, encode, encode_name};
-use super::{TOKEN_EXTENSION, constant_time_eq, auth_message, xor};
+use super::{TOKEN_EXTENSION, auth_message, constant_time_eq, xor};
 use crate::auth::{ClientExchange, SaslClientError, random};
 
 /// The maximum number of iterations that a server can request: far above that of Kafka's tools, and
@@ -107,7 +107,9 @@ impl ClientExchange for Client {
                 Ok(Some(token))
             }
             State::ProofSent(expected) => match ServerFinal::parse(challenge) {
-                Some(ServerFinal::Signature(signature)) if constant_time_eq(&signature, &expected) => {
+                Some(ServerFinal::Signature(signature))
+                    if constant_time_eq(&signature, &expected) =>
+                {
                     Ok(None)
                 }
                 Some(ServerFinal::Signature(_)) => Err(SaslClientError::ScramSignatureInvalid),

@@ -7,7 +7,7 @@ use kraftd_core::types::scram::ScramMechanism;
 use kraftd_core::types::{Principal, Timestamp};
 
 use super::messages::{ClientFinal, ClientFirst, encode};
-use super::{TOKEN_EXTENSION, constant_time_eq, auth_message, xor};
+use super::{TOKEN_EXTENSION, auth_message, constant_time_eq, xor};
 use crate::auth::{
     AccountName, Credentials, Login, LoginError, SaslServerError, ScramLogin, ServerExchange,
     ServerStep, TokenCredential, random,

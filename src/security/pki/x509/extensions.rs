@@ -69,7 +69,9 @@ impl<'a> Extensions<'a> {
             }
 
             let is_resolved = match extensions.add(id, *is_critical, Value::parse(bytes)) {
-                Some(true) => ![SUBJECT_KEY_ID, AUTHORITY_KEY_ID, NETSCAPE_TYPE].contains(&id.as_str()),
+                Some(true) => {
+                    ![SUBJECT_KEY_ID, AUTHORITY_KEY_ID, NETSCAPE_TYPE].contains(&id.as_str())
+                }
                 Some(false) if *is_critical && is_standard_extension(id) => {
                     return Err(CertificateError::CriticalExtension { id: id.clone() });
                 }

@@ -68,7 +68,11 @@ impl<'a> PublicKey<'a> {
                 None
             };
             let name = curve.as_ref().unwrap_or(&id);
-            match FIXED_SIZE_KEYS.iter().enumerate().find(|(_, (oid, ..))| oid == name) {
+            match FIXED_SIZE_KEYS
+                .iter()
+                .enumerate()
+                .find(|(_, (oid, ..))| oid == name)
+            {
                 // The first three entries of the table are EC curves, for which Java reads only
                 // uncompressed points (prefix 4).
                 Some((at, &(_, length, kind))) => {

@@ -77,7 +77,8 @@ impl<'a> Certificate<'a> {
         }
 
         let times = validity.each(SEQUENCE, time::read);
-        let [starts, ends] = require_field("validity", times.and_then(|times| times.try_into().ok()))?;
+        let [starts, ends] =
+            require_field("validity", times.and_then(|times| times.try_into().ok()))?;
         let serial = serial.of(INTEGER).filter(|bytes| !bytes.is_empty());
         let certificate = Self {
             raw,

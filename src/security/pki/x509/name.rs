@@ -135,7 +135,9 @@ impl<'a> Attribute<'a> {
                 Some(bytes.iter().copied().map(char::from).collect())
             }
             // JDK 25 rejects pairs of surrogates too.
-            BMP_STRING => Some(utf16(bytes).filter(|text| 2 * text.chars().count() == bytes.len())?),
+            BMP_STRING => {
+                Some(utf16(bytes).filter(|text| 2 * text.chars().count() == bytes.len())?)
+            }
             UNIVERSAL_STRING => {
                 let (letters, []) = bytes.as_chunks() else {
                     return None;
@@ -150,14 +152,18 @@ impl<'a> Attribute<'a> {
     }
 
     fn keyword(&self) -> Option<&'static str> {
-        let (_, keyword) = ATTRIBUTE_KEYWORDS.into_iter().find(|(id, _)| *id == self.id)?;
+        let (_, keyword) = ATTRIBUTE_KEYWORDS
+            .into_iter()
+            .find(|(id, _)| *id == self.id)?;
         Some(keyword)
     }
 
     fn to_rfc2253(&self, naming: SubjectFormat) -> String {
         match (self.keyword(), &self.text, naming) {
             _ if self.value.tag == UNIVERSAL_STRING => self.in_hex(),
-            (Some(keyword), Some(text), SubjectFormat::Jdk25) => format!("{keyword}={}", escape(text)),
+            (Some(keyword), Some(text), SubjectFormat::Jdk25) => {
+                format!("{keyword}={}", escape(text))
+            }
             (Some(keyword), Some(_), SubjectFormat::Jdk17) => {
                 let text = String::from_utf8_lossy(self.value.content);
                 format!("{keyword}={}", escape(&text))

@@ -47,7 +47,8 @@ pub(super) fn read(value: Value<'_>) -> Option<UnixTime> {
         b"Z" => 0,
         [sign @ (b'+' | b'-'), digits @ ..] if digits.len() == 4 => {
             *rest = digits;
-            let minutes = 60 * i64::from(take_two_digits(rest, 24)?) + i64::from(take_two_digits(rest, 60)?);
+            let minutes =
+                60 * i64::from(take_two_digits(rest, 24)?) + i64::from(take_two_digits(rest, 60)?);
             minutes * if *sign == b'+' { 60 } else { -60 }
         }
         _ => return None,

@@ -40,7 +40,9 @@ const NON_RETRIABLE_STATUSES: [u16; 17] = [
 pub fn load_token(scope: &Scope, tokens: &TokenSource) -> Vec<Finding> {
     let now = wall_clock();
     let (key, value, token) = match &tokens.origin {
-        Origin::UnsecuredIssuer(issuer) => (JAAS_CONFIG, "[hidden]".to_owned(), Ok(issuer.token(now))),
+        Origin::UnsecuredIssuer(issuer) => {
+            (JAAS_CONFIG, "[hidden]".to_owned(), Ok(issuer.token(now)))
+        }
         Origin::File(path) => {
             let value = format!("file:{}", path.display());
             (TOKEN_URL_CONFIG, value, file::read(path).map(lossy_utf8))
@@ -64,7 +66,13 @@ fn check_request(scope: &Scope, request: &Request) -> Vec<Finding> {
     if let Err(reason) = request.content(wall_clock(), file::read) {
         let url = request.url.to_string();
         let rule = format!("needs an assertion, but {reason}");
-        findings.push(config_error(scope, TOKEN_URL_CONFIG, &url, &rule, "correct the file"));
+        findings.push(config_error(
+            scope,
+            TOKEN_URL_CONFIG,
+            &url,
+            &rule,
+            "correct the file",
+        ));
     }
     findings
 }
@@ -147,7 +155,10 @@ pub(super) async fn fetch(request: &Request) -> anyhow::Result<String> {
             }
             Ok(answer) => {
                 let is_final = NON_RETRIABLE_STATUSES.contains(&answer.status.as_u16());
-                (anyhow!("{}: {}", answer.source, describe_refusal(&answer)), is_final)
+                (
+                    anyhow!("{}: {}", answer.source, describe_refusal(&answer)),
+                    is_final,
+                )
             }
             Err(error) => (error.into(), false),
         };

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use kraftd_core::types::quote;
 
 use super::host;
-use super::words::{RejectionCause, Rejection};
+use super::words::{Rejection, RejectionCause};
 use crate::pki::{Certificate, GeneralName, is_host_name};
 
 /// Limits the work for one certificate: the number of its names times that of the constraints.
@@ -54,7 +54,10 @@ pub(super) fn check(
             let why = "has too many names for the name constraints of its CA";
             return Err(Rejection::from(why.to_owned()).at(at, certificate));
         }
-        if let Some(name) = names.iter().find(|name| !is_name_allowed(name, permitted, excluded)) {
+        if let Some(name) = names
+            .iter()
+            .find(|name| !is_name_allowed(name, permitted, excluded))
+        {
             let name = quote(&name.to_string());
             let authority = quote(&authority.subject.to_string());
             let rejection = Rejection {

@@ -39,7 +39,8 @@ pub fn chain(bytes: &[u8], algorithms: WebPkiSupportedAlgorithms) -> bool {
 /// Whether a JKS or PKCS12 store opens.
 #[must_use]
 pub fn store(bytes: &[u8], password: Option<&str>) -> bool {
-    pki::read_store(bytes, password, password).is_ok_and(|content| !KeystoreEntry::all(&content).is_empty())
+    pki::read_store(bytes, password, password)
+        .is_ok_and(|content| !KeystoreEntry::all(&content).is_empty())
 }
 
 /// Whether a PEM text has a key or certificates.

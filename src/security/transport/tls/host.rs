@@ -33,7 +33,10 @@ pub(super) fn host_names<'a>(certificate: &'a Certificate<'_>) -> Vec<GeneralNam
 }
 
 /// The names that match a host. Name constraints apply to the same list.
-pub(super) fn matching_names<'a>(certificate: &'a Certificate<'_>, host: &str) -> Vec<GeneralName<'a>> {
+pub(super) fn matching_names<'a>(
+    certificate: &'a Certificate<'_>,
+    host: &str,
+) -> Vec<GeneralName<'a>> {
     let host = host.strip_suffix('.').unwrap_or(host);
     let address = Host::new(host).address().map(GeneralName::of_address);
     let mut names = host_names(certificate);

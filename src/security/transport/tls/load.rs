@@ -13,11 +13,11 @@ use super::expiry::Urgency;
 use super::own::{LocalKey, LocalKeys};
 use super::principals::{self, CHECK_ACLS_FIX, PrincipalMapper};
 use super::rules::Rules;
-use super::settings::{ClientAuth, SslConfigs, KeystoreSource, TlsUsage};
+use super::settings::{ClientAuth, KeystoreSource, SslConfigs, TlsUsage};
 use super::trust::Truststore;
 use super::verify::{ClientVerifier, ServerVerifier};
 use super::{outdated, signature, sources, words};
-use crate::pki::{Certificate, SubjectFormat, StoreContent};
+use crate::pki::{Certificate, StoreContent, SubjectFormat};
 use crate::transport::wall_clock;
 use kraftd_config::report::{Problem, Report};
 use kraftd_config::{Finding, Scope, SecurityProtocol, Severity, jvm};
@@ -46,7 +46,10 @@ pub(super) struct TlsContext {
 ///
 /// # Errors
 /// All findings, if one of them is an error.
-pub(super) fn load(scope: &Scope, usage: TlsUsage) -> Result<(TlsContext, Vec<Finding>), Vec<Finding>> {
+pub(super) fn load(
+    scope: &Scope,
+    usage: TlsUsage,
+) -> Result<(TlsContext, Vec<Finding>), Vec<Finding>> {
     let mut report = Report::new(scope);
     let loaded = build(&mut report, usage);
     report.finish(loaded)
@@ -198,7 +201,12 @@ fn warn_of_world_readable(report: &mut Report<'_>, at: &'static str, source: &Ke
 }
 
 /// Warns of certificates that Java accepts and current TLS libraries do not.
-fn warn_of_outdated(report: &mut Report<'_>, at: &'static str, keys: &[LocalKey], checks_host: bool) {
+fn warn_of_outdated(
+    report: &mut Report<'_>,
+    at: &'static str,
+    keys: &[LocalKey],
+    checks_host: bool,
+) {
     for key in keys {
         if let Some(certificate) = key.certificate()
             && let Some(why) = outdated::reason(&certificate, checks_host)
@@ -224,7 +232,11 @@ fn warn_of_dates(report: &mut Report<'_>, at: &'static str, keys: &[LocalKey]) {
 
 /// Reads the trusted certificates: from the configured truststore, or else from that of the JVM
 /// options, or else the public CAs of the system.
-fn read_truststore(report: &mut Report<'_>, settings: &SslConfigs, usage: TlsUsage) -> Option<Truststore> {
+fn read_truststore(
+    report: &mut Report<'_>,
+    settings: &SslConfigs,
+    usage: TlsUsage,
+) -> Option<Truststore> {
     let algorithms = settings.provider.signature_verification_algorithms;
     let mut warnings = Vec::from_iter(sources::check_revocation(jvm::options()));
     let configured = match &settings.trust {
@@ -253,7 +265,12 @@ fn read_truststore(report: &mut Report<'_>, settings: &SslConfigs, usage: TlsUsa
     if !is_public {
         warn_of_unusable_keys(report, at, &certificates);
         warn_of_unreadable(report, at, &certificates);
-        warn_of_jdk_differences(report, at, certificates.iter(), subject_format(settings, usage));
+        warn_of_jdk_differences(
+            report,
+            at,
+            certificates.iter(),
+            subject_format(settings, usage),
+        );
     }
 
     let has_too_many_subjects = trust.subjects().is_empty() && !trust.is_empty();
@@ -277,7 +294,9 @@ fn read_truststore(report: &mut Report<'_>, settings: &SslConfigs, usage: TlsUsa
                     TlsUsage::Client => Problem::dead(at, rule, fix),
                 }
             }
-            Some(KeystoreSource::Store { .. }) => Problem::dead(at, sources::EMPTY_TRUSTSTORE_RULE, fix),
+            Some(KeystoreSource::Store { .. }) => {
+                Problem::dead(at, sources::EMPTY_TRUSTSTORE_RULE, fix)
+            }
             Some(_) => Problem::dead(at, "has no certificate that can be read", fix),
         });
     }
@@ -324,7 +343,11 @@ fn warn_of_jdk_differences<'a>(
 
 /// Warns of trusted certificates whose keys kraftd cannot use. Java accepts more keys, and the
 /// peers that depend on them are unknown before they connect.
-fn warn_of_unusable_keys(report: &mut Report<'_>, at: &'static str, trusted: &[CertificateDer<'_>]) {
+fn warn_of_unusable_keys(
+    report: &mut Report<'_>,
+    at: &'static str,
+    trusted: &[CertificateDer<'_>],
+) {
     let mut unusable = trusted.iter().filter_map(|der| {
         let certificate = Certificate::parse(der).ok()?;
         let key = signature::unsupported_key(&certificate.key, false)?;

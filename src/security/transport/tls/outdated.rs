@@ -9,7 +9,7 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
 
-use super::words::{Rejection, PeerRole};
+use super::words::{PeerRole, Rejection};
 use crate::pki::{Certificate, Name};
 
 /// The most peers that get a warning about an outdated certificate.

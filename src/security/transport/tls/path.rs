@@ -3,7 +3,7 @@
 
 use rustls::pki_types::UnixTime;
 
-use super::words::{self, RejectionCause, Rejection, PeerRole};
+use super::words::{self, PeerRole, Rejection, RejectionCause};
 use super::{constraints, policies};
 use crate::pki::Certificate;
 
@@ -79,7 +79,10 @@ pub(super) fn check_unordered_chain(
 
 /// Checks that the key usages of the peer's certificate allow its `role`. Java ignores the purposes
 /// of CAs.
-pub(super) fn check_purpose(certificate: &Certificate<'_>, role: PeerRole) -> Result<(), Rejection> {
+pub(super) fn check_purpose(
+    certificate: &Certificate<'_>,
+    role: PeerRole,
+) -> Result<(), Rejection> {
     let (name, netscape_bit, purpose, others) = match role {
         PeerRole::Client => ("client", 0x80, "1.3.6.1.5.5.7.3.2", &[][..]),
         PeerRole::Server => ("server", 0x40, "1.3.6.1.5.5.7.3.1", &OLD_SERVER_AUTH[..]),
@@ -108,7 +111,10 @@ fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Rejec
         return Err(Rejection::of(RejectionCause::Expired, why));
     }
     if now < certificate.starts {
-        let why = format!("is not valid before {}", words::format_date(certificate.starts));
+        let why = format!(
+            "is not valid before {}",
+            words::format_date(certificate.starts)
+        );
         return Err(Rejection::of(RejectionCause::NotYetValid, why));
     }
     Ok(())

@@ -73,7 +73,11 @@ impl<'a> PolicyState<'a> {
     }
 
     /// Keeps the policies that the certificate has too.
-    fn intersect_policies(&mut self, own: &'a Extensions<'_>, allows_any: bool) -> Result<(), PolicyError> {
+    fn intersect_policies(
+        &mut self,
+        own: &'a Extensions<'_>,
+        allows_any: bool,
+    ) -> Result<(), PolicyError> {
         let above = std::mem::take(&mut self.valid);
         if own.has_critical_qualifier && !above.is_empty() {
             return Err(PolicyError::CriticalQualifier);
@@ -81,7 +85,8 @@ impl<'a> PolicyState<'a> {
         if allows_any && own.policies.iter().any(|id| id == ANY_POLICY) {
             self.valid.extend(&above);
         }
-        let fits = |id: &&str| *id != ANY_POLICY && (above.contains(id) || above.contains(ANY_POLICY));
+        let fits =
+            |id: &&str| *id != ANY_POLICY && (above.contains(id) || above.contains(ANY_POLICY));
         self.valid
             .extend(own.policies.iter().map(String::as_str).filter(fits));
         Ok(())
@@ -100,7 +105,8 @@ impl<'a> PolicyState<'a> {
         }
 
         if may_map {
-            let mapped = pairs.filter(|[from, _]| above.contains(from) || above.contains(ANY_POLICY));
+            let mapped =
+                pairs.filter(|[from, _]| above.contains(from) || above.contains(ANY_POLICY));
             self.valid.extend(mapped.map(|[_, to]| to));
         }
         Ok(())

@@ -133,8 +133,8 @@ impl ReloadWatcher {
         let checked = changes::check(&scope, old, &new);
         let checked = checked.and_then(|()| check_dates(old, &new, now, &mut seen.retry_at));
         let mut tests = self.self_test.iter();
-        let checked =
-            checked.and_then(|()| tests.try_for_each(|test| test.check_no_regression(old, &new, now)));
+        let checked = checked
+            .and_then(|()| tests.try_for_each(|test| test.check_no_regression(old, &new, now)));
         match report.take(checked) {
             Some(()) => Ok(Some(new)),
             None => Err(TlsConfigError {
@@ -145,7 +145,10 @@ impl ReloadWatcher {
 }
 
 fn reloadable_values(scope: &Scope) -> Vec<Option<Secret>> {
-    RELOADABLE_CONFIGS.iter().map(|key| scope.set(key).cloned()).collect()
+    RELOADABLE_CONFIGS
+        .iter()
+        .map(|key| scope.set(key).cloned())
+        .collect()
 }
 
 /// Pairs each of `texts` that is set with the full name of its config.

@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::authority::{key_id, name_id};
 use super::trust::Truststore;
-use super::words::{RejectionCause, PeerRole};
+use super::words::{PeerRole, RejectionCause};
 use super::{Tls, signature};
 use crate::pki::Certificate;
 use crate::transport::Stream;
@@ -94,7 +94,9 @@ impl Tls {
         // The verdict of the truststore is needed for one case: a certificate that is itself in the
         // truststores passes even after its expiry.
         let is_trusted = || {
-            let verdict = loaded.trust.validate_chain(own, others, now, PeerRole::Server, None);
+            let verdict = loaded
+                .trust
+                .validate_chain(own, others, now, PeerRole::Server, None);
             verdict.is_ok()
         };
         let state = if now > key.ends && !is_trusted() {
@@ -136,7 +138,11 @@ fn describe_credential(
 fn authorities_of(chain: &[Certificate<'_>], known_trusts: &[&Truststore]) -> Vec<AuthorityId> {
     let mut ids = Vec::new();
     for (position, certificate) in chain.iter().enumerate() {
-        let in_truststores = |name| known_trusts.iter().flat_map(move |trust| trust.with_subject(name));
+        let in_truststores = |name| {
+            known_trusts
+                .iter()
+                .flat_map(move |trust| trust.with_subject(name))
+        };
 
         // The node's own certificate is listed only if truststores are likely to contain it.
         // Otherwise each broker would need its own entry in the report.

@@ -51,7 +51,12 @@ impl SelfTest {
     /// # Errors
     /// `new` fails a check that `old` passes. A check that both fail does not apply to this
     /// cluster, or cannot get worse.
-    pub(super) fn check_no_regression(&self, old: &TlsContext, new: &TlsContext, now: UnixTime) -> Result<(), Problem> {
+    pub(super) fn check_no_regression(
+        &self,
+        old: &TlsContext,
+        new: &TlsContext,
+        now: UnixTime,
+    ) -> Result<(), Problem> {
         let mut pairs = self.run(old, now).into_iter().zip(self.run(new, now));
         pairs.try_for_each(|(old, new)| if old.is_ok() { new } else { Ok(()) })
     }
@@ -82,7 +87,13 @@ impl SelfTest {
     }
 }
 
-fn rejection_problem(loaded: &TlsContext, key: &LocalKey, role: PeerRole, why: &str, fix: &str) -> Problem {
+fn rejection_problem(
+    loaded: &TlsContext,
+    key: &LocalKey,
+    role: PeerRole,
+    why: &str,
+    fix: &str,
+) -> Problem {
     let rule = key.rule(why);
     let peer = words::role_name(role);
     let rule =
@@ -103,7 +114,10 @@ fn check_chain(
 
     let fix = "use a valid certificate for serverAuth and clientAuth with its whole chain, and add \
                its CA to the truststores first";
-    let verdict = loaded.trust.validate_chain(own, others, now, role, host).map(drop);
+    let verdict = loaded
+        .trust
+        .validate_chain(own, others, now, role, host)
+        .map(drop);
     verdict.map_err(|rejection| {
         if rejection.is_stricter {
             Problem {
@@ -120,7 +134,9 @@ fn check_host(loaded: &TlsContext, key: &LocalKey, host: &str) -> Result<(), Pro
     let certificate = key.certificate();
     let verdict = certificate.map_or(Ok(()), |certificate| host::check(&certificate, host));
     let fix = "add the host to subjectAltName, or use another host";
-    verdict.map_err(|mismatch| rejection_problem(loaded, key, PeerRole::Server, &mismatch.to_string(), fix))
+    verdict.map_err(|mismatch| {
+        rejection_problem(loaded, key, PeerRole::Server, &mismatch.to_string(), fix)
+    })
 }
 
 fn check_principal(loaded: &TlsContext, key: &LocalKey) -> Result<(), Problem> {

@@ -4,10 +4,11 @@ use kraftd_core::types::quote;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{AlgorithmIdentifier, alg_id};
 
-use super::words::{RejectionCause, Rejection};
+use super::words::{Rejection, RejectionCause};
 use crate::pki::{Algorithm, Certificate, KeyType, Pss, PublicKey};
 
-const WRONG_SIGNATURE_REASON: &str = "is not signed by the CA of that name: the signature does not match";
+const WRONG_SIGNATURE_REASON: &str =
+    "is not signed by the CA of that name: the signature does not match";
 
 /// The names of algorithms by object identifier, for messages.
 const ALGORITHM_NAMES: [(&str, &str); 16] = [
@@ -66,7 +67,8 @@ fn verify(
     key: &PublicKey<'_>,
     algorithms: WebPkiSupportedAlgorithms,
 ) -> Result<(), Rejection> {
-    let unsupported = |what: UnsupportedCrypto| Rejection::unsupported(&format!("is signed with {what}"));
+    let unsupported =
+        |what: UnsupportedCrypto| Rejection::unsupported(&format!("is signed with {what}"));
     let key_type = key_type(key, false).map_err(unsupported)?;
     let id = signature_type(&certificate.algorithm, algorithms).map_err(unsupported)?;
 
@@ -81,7 +83,10 @@ fn verify(
     if is_valid && allows_pss_parameters(key, certificate.algorithm.pss.as_ref()) {
         Ok(())
     } else {
-        Err(Rejection::of(RejectionCause::WrongSignature, WRONG_SIGNATURE_REASON.to_owned()))
+        Err(Rejection::of(
+            RejectionCause::WrongSignature,
+            WRONG_SIGNATURE_REASON.to_owned(),
+        ))
     }
 }
 

@@ -32,7 +32,8 @@ const TRUSTSTORE_CONFIGS: ConfigNames = ConfigNames {
     pem_text: "ssl.truststore.certificates",
 };
 
-pub(super) const EMPTY_TRUSTSTORE_RULE: &str = "is a truststore without a trusted certificate entry";
+pub(super) const EMPTY_TRUSTSTORE_RULE: &str =
+    "is a truststore without a trusted certificate entry";
 
 pub(super) const IMPORT_CA_FIX: &str =
     "import the CA with: keytool -importcert -alias ca -file CA.pem -keystore STORE";
@@ -67,10 +68,10 @@ pub(super) fn read_keys(
         pem_text: "ssl.keystore.key",
         ..KEYSTORE_CONFIGS
     };
-    let key =
-        pki::pem_key(&key, key_password).map_err(|error| keystore_problem(error, &key_names, source))?;
-    let chain =
-        pki::pem_certificates(&certificates).map_err(|error| keystore_problem(error, names, source))?;
+    let key = pki::pem_key(&key, key_password)
+        .map_err(|error| keystore_problem(error, &key_names, source))?;
+    let chain = pki::pem_certificates(&certificates)
+        .map_err(|error| keystore_problem(error, names, source))?;
     Ok(StoreContent {
         keys: vec![KeyEntry {
             alias: "kafka".to_owned(),
@@ -153,7 +154,9 @@ pub(super) fn read_jvm_trust(
         password: password.map(|text| Secret(text.to_owned())),
     };
     let certificates = match read_trust(&source) {
-        Ok(trusted) if trusted.is_empty() => Err(Problem::dead(at, EMPTY_TRUSTSTORE_RULE, IMPORT_CA_FIX)),
+        Ok(trusted) if trusted.is_empty() => {
+            Err(Problem::dead(at, EMPTY_TRUSTSTORE_RULE, IMPORT_CA_FIX))
+        }
         result => result,
     };
     Some(certificates.map_err(about))

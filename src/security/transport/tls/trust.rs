@@ -12,7 +12,7 @@ use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::authority::{key_id, name_id};
-use super::words::{RejectionCause, Rejection, PeerRole, format_date};
+use super::words::{PeerRole, Rejection, RejectionCause, format_date};
 use super::{outdated, path, signature};
 use crate::pki::{Certificate, KeyType, Name};
 
@@ -170,7 +170,10 @@ impl fmt::Display for Truststore {
         let names = Vec::from_iter(certificates.filter_map(|der| {
             let certificate = Certificate::parse(der).ok()?;
             let subject = quote(&certificate.subject.to_string());
-            Some(format!("\"{subject}\" (until {})", format_date(certificate.ends)))
+            Some(format!(
+                "\"{subject}\" (until {})",
+                format_date(certificate.ends)
+            ))
         }));
         f.write_str(&examples(&names, names.len()))
     }
@@ -288,7 +291,8 @@ impl<'a> PathSearch<'a> {
             // A wrong signature is the least informative reason, because another CA with the same
             // name may have signed. So any later reason replaces it.
             let old = self.rejection.as_ref();
-            if new.is_stricter || old.is_none_or(|old| old.cause == RejectionCause::WrongSignature) {
+            if new.is_stricter || old.is_none_or(|old| old.cause == RejectionCause::WrongSignature)
+            {
                 self.rejection = Some(new);
             }
         }

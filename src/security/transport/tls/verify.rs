@@ -12,7 +12,7 @@ use webpki::RawPublicKeyEntity;
 
 use super::host;
 use super::trust::Truststore;
-use super::words::{self, RejectionCause, PeerRole};
+use super::words::{self, PeerRole, RejectionCause};
 use crate::pki::Certificate;
 
 /// Checks the certificates of clients.
@@ -58,15 +58,16 @@ impl Truststore {
         is_tls13: bool,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.algorithms;
-        let parsed =
-            Certificate::parse(certificate).map_err(|error| words::verifier_error(error.to_string()))?;
+        let parsed = Certificate::parse(certificate)
+            .map_err(|error| words::verifier_error(error.to_string()))?;
         let key = SubjectPublicKeyInfoDer::from(parsed.key.raw);
         if is_tls13 {
             return verify_tls13_signature_with_raw_key(message, &key, signed, algorithms);
         }
 
         // In TLS 1.2, one signature scheme can stand for several algorithms, so each is tried.
-        let refused = || words::verifier_error("the peer does not hold its certificate's key".to_owned());
+        let refused =
+            || words::verifier_error("the peer does not hold its certificate's key".to_owned());
         let key = RawPublicKeyEntity::try_from(&key).map_err(|_| refused())?;
         let mut mapping = algorithms.mapping.iter();
         let fitting = mapping.find(|(scheme, _)| *scheme == signed.scheme);
@@ -105,7 +106,8 @@ impl ClientCertVerifier for ClientVerifier {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.verify(own, others, now, PeerRole::Client, None)?;
+        self.trust
+            .verify(own, others, now, PeerRole::Client, None)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -115,7 +117,8 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_handshake_signature(message, certificate, signed, false)
+        self.trust
+            .check_handshake_signature(message, certificate, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -124,7 +127,8 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_handshake_signature(message, certificate, signed, true)
+        self.trust
+            .check_handshake_signature(message, certificate, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -145,8 +149,8 @@ impl ServerCertVerifier for ServerVerifier {
         self.trust
             .verify(own, others, now, PeerRole::Server, host.as_deref())?;
         if let Some(host) = host {
-            let certificate =
-                Certificate::parse(own).map_err(|error| words::verifier_error(error.to_string()))?;
+            let certificate = Certificate::parse(own)
+                .map_err(|error| words::verifier_error(error.to_string()))?;
             host::check(&certificate, &host).map_err(|why| {
                 let message = format!("the server's certificate ({}) {why}", subject(own));
                 words::verifier_error_for(RejectionCause::WrongHost, message)
@@ -161,7 +165,8 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_handshake_signature(message, certificate, signed, false)
+        self.trust
+            .check_handshake_signature(message, certificate, signed, false)
     }
 
     fn verify_tls13_signature(
@@ -170,7 +175,8 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_handshake_signature(message, certificate, signed, true)
+        self.trust
+            .check_handshake_signature(message, certificate, signed, true)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -116,7 +116,9 @@ pub(super) fn classify_failure(error: &io::Error) -> Option<TlsFailure> {
                 RejectionCause::NotYetValid => TlsFailure::ServerCertificateNotYetValid,
                 RejectionCause::WrongHost => TlsFailure::ServerCertificateForOtherHost,
                 // A CA that was created again has the old name and another key.
-                RejectionCause::UnknownIssuer | RejectionCause::WrongSignature => TlsFailure::ServerNotTrusted,
+                RejectionCause::UnknownIssuer | RejectionCause::WrongSignature => {
+                    TlsFailure::ServerNotTrusted
+                }
                 RejectionCause::Other => TlsFailure::ServerCertificateInvalid,
             }
         }
@@ -166,7 +168,9 @@ pub(super) fn handshake_message(error: &io::Error, role: PeerRole) -> String {
             | PeerIncompatible::NoKxGroupsInCommon,
         ) => no_common_suite_message(peer),
         // From the server side of rustls, when no key fits the cipher suites of both.
-        Error::General(text) if text == "no server certificate chain resolved" => no_common_suite_message(peer),
+        Error::General(text) if text == "no server certificate chain resolved" => {
+            no_common_suite_message(peer)
+        }
         Error::PeerIncompatible(
             PeerIncompatible::Tls12NotOffered
             | PeerIncompatible::Tls12NotOfferedOrEnabled

@@ -7,7 +7,9 @@ use kraftd_core::types::NodeId;
 use proptest::prelude::*;
 use tokio::time::Instant;
 
-pub(super) use crate::client::peer::protocol::{FRAME_BYTES_MAX, Protocol, ReceivedFrame, frame_length};
+pub(super) use crate::client::peer::protocol::{
+    FRAME_BYTES_MAX, Protocol, ReceivedFrame, frame_length,
+};
 use crate::client::peer::*;
 use crate::wire::raft::client_requests;
 use crate::wire::raft::client_responses::Garbage;
