@@ -145,6 +145,12 @@ fn already_locked_fault(dir: &Path) -> StorageFault {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{self, Read as _, Write as _};
+    use std::process::{Child, Command, Stdio};
+    use std::{env, fs};
+
+    use rustix::fs::{FlockOperation, fcntl_lock};
+
     use super::*;
 
     #[test]
@@ -162,32 +168,60 @@ mod tests {
     #[test]
     fn lock_file_of_killed_process_is_reused() {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join(LOCK_FILE), b"").unwrap();
+        fs::write(dir.path().join(LOCK_FILE), b"").unwrap();
         drop(DirLock::acquire(dir.path()).unwrap());
     }
 
-    /// Python's `lockf` uses fcntl, like Java.
+    /// With this variable, the test program is the other process, and locks the file that it names.
+    const FILE_TO_LOCK: &str = "KRAFTD_TEST_FILE_TO_LOCK";
+
+    /// Starts a process that tries to lock the file, and returns it with whether it has the lock.
+    /// [`Child::wait`] closes its input, which ends it.
+    fn lock_in_other_process(path: &Path) -> (Child, bool) {
+        let mut other = Command::new(env::current_exe().unwrap())
+            .args(["--exact", "fs::lock::tests::another_process_sees_the_lock"])
+            .env(FILE_TO_LOCK, path)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+
+        let mut has_lock = [0];
+        let answer = other.stderr.as_mut().unwrap().read_exact(&mut has_lock);
+        answer.expect("the other process runs the named test");
+        (other, has_lock == [1])
+    }
+
+    /// Locks with fcntl, like Java. The answer goes to stderr, because stdout has the test report.
+    fn act_as_other_process(path: &Path) {
+        let file = fs::File::options().write(true).open(path).unwrap();
+        let has_lock = fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).is_ok();
+        io::stderr().write_all(&[has_lock.into()]).unwrap();
+
+        io::stdin().read_to_end(&mut Vec::new()).unwrap();
+    }
+
     #[test]
     fn another_process_sees_the_lock() {
+        if let Some(path) = env::var_os(FILE_TO_LOCK) {
+            return act_as_other_process(path.as_ref());
+        }
+
         let dir = tempfile::tempdir().unwrap();
-        let script = "import fcntl,sys\nf=open(sys.argv[1],'r+')\n\
-                      fcntl.lockf(f,fcntl.LOCK_EX|fcntl.LOCK_NB)";
-        let run = |path: &Path| {
-            std::process::Command::new("python3")
-                .args(["-c", script])
-                .arg(path)
-                .stderr(std::process::Stdio::null())
-                .status()
-        };
-        let lock = DirLock::acquire(dir.path()).unwrap();
         let path = dir.path().join(LOCK_FILE);
-        let Ok(status) = run(&path) else {
-            return kraftd_test_support::skip_test("python3");
+        let other_gets_lock = || {
+            let (mut other, has_lock) = lock_in_other_process(&path);
+            assert!(other.wait().unwrap().success());
+            has_lock
         };
-        assert!(!status.success());
+
+        let lock = DirLock::acquire(dir.path()).unwrap();
+        assert!(!other_gets_lock());
+
         drop(lock);
-        std::fs::write(&path, b"").unwrap();
-        assert!(run(&path).unwrap().success());
+        fs::write(&path, b"").unwrap();
+        assert!(other_gets_lock());
     }
 
     #[test]
@@ -196,25 +230,16 @@ mod tests {
         assert!(!is_held(dir.path()).unwrap());
         let lock = DirLock::acquire(dir.path()).unwrap();
         assert!(is_held(dir.path()).unwrap());
+
         drop(lock);
         let path = dir.path().join(LOCK_FILE);
-        std::fs::write(&path, b"").unwrap();
+        fs::write(&path, b"").unwrap();
         assert!(!is_held(dir.path()).unwrap());
-        let script = "import fcntl,sys\nf=open(sys.argv[1],'r+')\n\
-                      fcntl.lockf(f,fcntl.LOCK_EX)\nprint('held',flush=True)\nsys.stdin.read()";
-        let other = std::process::Command::new("python3")
-            .args(["-c", script])
-            .arg(&path)
-            .stdin(std::process::Stdio::piped())
-            .stdout(std::process::Stdio::piped())
-            .spawn();
-        let Ok(mut other) = other else {
-            return kraftd_test_support::skip_test("python3");
-        };
-        let mut line = [0; 4];
-        std::io::Read::read_exact(other.stdout.as_mut().unwrap(), &mut line).unwrap();
+
+        let (mut other, has_lock) = lock_in_other_process(&path);
+        assert!(has_lock);
         assert!(is_held(dir.path()).unwrap());
-        drop(other.stdin.take());
+
         other.wait().unwrap();
         assert!(!is_held(dir.path()).unwrap());
         assert!(path.exists());
