@@ -1,18 +1,11 @@
 //! The most that the frequent events may allocate and write. `growth/` judges how their costs
 //! grow with the cluster.
 
-#[path = "growth/cluster.rs"]
-mod cluster;
-#[expect(dead_code, reason = "the judge of growth uses the rest")]
-#[path = "growth/quorum.rs"]
-mod quorum;
-
 use allocation_counter::measure;
 use kraftd_core::controller::Request;
 use kraftd_core::records::VersionedRecord;
-
-use self::cluster::{FIRST_BROKER, Sizes};
-use self::quorum::{Quorum, WITH_THE_WAIT};
+use kraftd_harness::growth::cluster::{self, FIRST_BROKER, Sizes};
+use kraftd_harness::growth::quorum::{Quorum, WITH_THE_WAIT};
 
 const SIZES: Sizes = Sizes {
     topics: 200,

@@ -4,14 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use kraftd_test_support::fixtures;
 use serde_json::Value;
 
 use super::{LARGE_PAGES, arm64_binary, emulated, start_emulated};
 use crate::harness::{Builder, CONTROLLER, Kind, Voters, kraftd, run};
-
-fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
-}
 
 /// Each log directory at or below `folder`.
 fn log_dirs(folder: &Path) -> Vec<PathBuf> {

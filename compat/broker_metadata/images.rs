@@ -8,11 +8,11 @@ use bytes::Bytes;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION};
+use kraftd_harness::differential::requests::Request;
 use serde_json::Value;
 
 use super::number;
 use crate::differential::generate::Generator;
-use crate::differential::requests::Request;
 use crate::differential::run::AUTHORIZER;
 use crate::differential::side::Side;
 use crate::differential::step::Step;

@@ -6,8 +6,8 @@ use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::records::{PartitionChangeRecord, Record, RegisterBrokerRecord};
 use kraftd_core::types::ids::is_reserved;
 use kraftd_core::types::{NodeId, PartitionId};
+use kraftd_harness::differential::requests::Request;
 
-use super::requests::Request;
 use super::side::Logged;
 use super::step::Step;
 

@@ -7,19 +7,16 @@
 //! [`allowed`] lists accepted differences, and [`scripts`] has fixed sequences.
 
 mod allowed;
-mod bindings;
 mod exceptions;
 pub(crate) mod generate;
 mod kafka_3;
 mod old_versions;
 mod placement;
 mod reminders;
-pub(crate) mod requests;
 pub(crate) mod run;
 mod scripts;
 pub(crate) mod side;
 pub(crate) mod step;
-mod tree;
 
 use std::collections::BTreeSet;
 

@@ -2,9 +2,8 @@
 //! kraftd's own translation.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kraftd_harness::differential::requests::{Request, decode_response};
 use serde_json::{Value, json};
-
-use super::requests::{Request, decode_response};
 
 const LITERAL: i8 = 3;
 

@@ -4,8 +4,8 @@ use kraftd_core::image::{Image, configs};
 use kraftd_core::records::{ConfigRecord, PartitionChangeRecord, Record};
 use kraftd_core::types::PartitionId;
 use kraftd_core::types::ids::DIR_UNASSIGNED;
+use kraftd_harness::differential::requests::Request;
 
-use super::requests::Request;
 use super::side::Logged;
 
 /// The records that kraftd must write where Java has written these. `image` is the state before.

@@ -9,12 +9,12 @@ use kafka_protocol::messages::{
 };
 use kraftd_core::keys::PROTECTIONS;
 use kraftd_core::records::Record;
+use kraftd_harness::differential::bindings::Bindings;
+use kraftd_harness::differential::requests::Request;
 use serde_json::{Value, json};
 
 use super::allowed::{Allowed, Difference};
-use super::bindings::Bindings;
 use super::generate::{Generator, Versions, has_random_placement};
-use super::requests::Request;
 use super::side::{Logged, Side};
 use super::step::Step;
 use super::{exceptions, kafka_3, placement, reminders};

@@ -19,9 +19,9 @@ use kafka_protocol::messages::{
 use kraftd_core::image::Partition;
 use kraftd_core::records::Record;
 use kraftd_core::types::{NodeId, PartitionId};
+use kraftd_harness::differential::requests::Request;
 
 use super::generate::{delete, ids, text, topic_name};
-use super::requests::Request;
 use super::run::Run;
 use crate::harness::until;
 

@@ -14,9 +14,9 @@ use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use kraftd_core::records::VersionedRecord;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::Offset;
+use kraftd_harness::differential::requests::headers;
 use uuid::Uuid;
 
-use super::requests::headers;
 use super::step::{Step, frame};
 use crate::harness::{Builder, CONTROLLER, Cluster, Kind, until};
 

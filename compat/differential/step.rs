@@ -3,12 +3,11 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{EnvelopeRequest, EnvelopeResponse, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+use kraftd_harness::differential::bindings::Bindings;
+use kraftd_harness::differential::requests::{Request, decode_response, headers, local};
 use serde_json::{Value, json};
 
-use super::bindings::Bindings;
 use super::old_versions;
-pub(crate) use super::requests::bytes_of;
-use super::requests::{Request, decode_response, headers, local};
 
 pub(crate) const ENVELOPE_KEY: i16 = 58;
 /// The correlation id of a request inside an envelope.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use kraftd_test_support::fixtures;
 use serde_json::Value;
 
 use crate::harness::{kraftd, run, run_java};
@@ -14,10 +15,6 @@ type Row = (i64, String, i64, Value);
 type Rows = BTreeMap<PathBuf, Vec<Row>>;
 
 const PARTITION: &str = "__cluster_metadata-0";
-
-fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
-}
 
 /// Every segment and checkpoint below a directory.
 fn files(dir: &Path, found: &mut Vec<PathBuf>) {

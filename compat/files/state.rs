@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kraftd_storage::reader::{Item, Role, Source};
+use kraftd_test_support::fixtures;
 use serde_json::Value;
 
 use super::shown::java_tree;
@@ -41,10 +42,6 @@ type Met = BTreeSet<Listed>;
 /// This shell supports levels up to 4.3-IV0.
 const SHELL: &str = "shell-4.3.1";
 const LEVELS_BEYOND_SHELL: [&str; 4] = ["4.4-IV0", "4.4-IV1", "4.4-IV2", "4.5-IV0"];
-
-fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
-}
 
 fn entries(dir: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(dir) else {

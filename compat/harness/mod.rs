@@ -15,20 +15,10 @@ mod machine;
 pub(crate) mod namespace;
 mod network;
 pub(crate) mod normal;
-mod phrase;
 mod platform;
-#[path = "../../protocol-tests/harness/ports.rs"]
-mod ports;
-mod process;
-#[path = "../../protocol-tests/harness/proxy.rs"]
-mod proxy;
 mod scenarios;
 pub(crate) mod security;
 pub(crate) mod stores;
-#[path = "../../protocol-tests/harness/terminal.rs"]
-mod terminal;
-#[path = "../../protocol-tests/harness/timeout.rs"]
-mod timeout;
 pub(crate) mod tls;
 mod tokens;
 mod wait;
@@ -49,9 +39,10 @@ pub(crate) use java::{
     release, run_java, script_of, shell, tool_script,
 };
 pub(crate) use kind::{CLUSTER_ID, Kind, Release, SHUTDOWN_GRANTED, kraftd};
+pub(crate) use kraftd_harness::phrase::phrase;
+use kraftd_harness::{ports, process, proxy, terminal, timeout};
 pub(crate) use machine::Machine;
 pub(crate) use network::Network;
-pub(crate) use phrase::phrase;
 pub(crate) use platform::Platform;
 pub(crate) use ports::free_port;
 pub(crate) use process::{Ended, Server, hold, run};

@@ -2,9 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test's helpers unwrap as tests do")]
 
-#[path = "../harness/phrase.rs"]
-mod phrase;
-
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -13,11 +10,10 @@ use std::sync::Arc;
 
 use kraftd_config::{Config, Purpose, Scope};
 use kraftd_core::types::Timestamp;
+use kraftd_harness::phrase::phrase;
 use kraftd_security::auth::{
     ClientExchange, ClientLogin, LoginError, Mechanisms, NoCredentials, ServerStep, gssapi,
 };
-
-use self::phrase::phrase;
 
 const NOW: Timestamp = Timestamp(0);
 const KAFKA: &str = "kafka/localhost@TEST.LOCAL";

@@ -6,9 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 pub(crate) fn path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("fixtures")
-        .join(name)
+    kraftd_test_support::fixtures().join(name)
 }
 
 /// The entries of a folder, sorted.
@@ -39,9 +37,4 @@ pub(crate) fn rows(name: &str) -> Vec<Vec<String>> {
 
 pub(crate) fn base64(text: &str) -> Vec<u8> {
     STANDARD.decode(text).unwrap()
-}
-
-pub(crate) fn hex(text: &str) -> Vec<u8> {
-    let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
-    (0..text.len()).step_by(2).map(byte).collect()
 }

@@ -8,8 +8,9 @@ use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kraftd_core::controller::Settings;
 use kraftd_network::wire::fuzz;
+use kraftd_test_support::hex;
 
-use crate::fixtures::{hex, list, path, rows};
+use crate::fixtures::{list, path, rows};
 
 /// Keeps the frequent frames from crowding out the others.
 const SEEDS_OF_A_KIND: usize = 6;

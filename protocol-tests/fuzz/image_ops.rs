@@ -8,8 +8,9 @@
 use kraftd_core::image::Image;
 use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
 use kraftd_core::types::Offset;
+use kraftd_test_support::hex;
 
-use crate::fixtures::{hex, rows};
+use crate::fixtures::rows;
 
 /// The maximum number of clones.
 const CLONES: usize = 8;

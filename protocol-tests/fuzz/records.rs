@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::records::{ControlRecord, VersionedRecord};
+use kraftd_test_support::hex;
 
-use crate::fixtures::{files, hex, path, rows};
+use crate::fixtures::{files, path, rows};
 
 pub(crate) fn values() -> Vec<Vec<u8>> {
     rows("4.4.0/records/instances.tsv")

@@ -30,10 +30,10 @@ use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_d
 use kraftd_diagnosis::protections::permissions::full_trial_sample;
 use kraftd_diagnosis::protections::unverified_permissions::AccessDoubts;
 use kraftd_diagnosis::{Counts, MinIsrDefaults, Scope, Subject, Timeline, Verdict, diagnose};
+use kraftd_harness::growth::cluster::{FIRST_BROKER, topic};
+use kraftd_harness::growth::quorum::{Quorum, answer, new_topic};
 
-use super::cluster::{FIRST_BROKER, topic};
 use super::counter::count;
-use super::quorum::{Quorum, answer, new_topic};
 use super::requests::{self, deletion, fence, new_acl, new_broker, new_quota, new_user, shrinking};
 use super::row::Part::{self, Acls, Brokers, Configs, Moves, Partitions, Quotas, Topics, Users};
 use super::row::{Row, Scenario, row};

@@ -10,6 +10,8 @@ use kafka_protocol::protocol::{self, Decodable as _, Encodable as _, HeaderVersi
 use kraftd_core::image::ScramCredential;
 use kraftd_core::node::{Answer, PublishedState, Request};
 use kraftd_core::types::ScramMechanism;
+use kraftd_harness::growth::cluster::{ADMIN, user};
+use kraftd_harness::growth::quorum::{Quorum, new_topic};
 use kraftd_network::server::core::{Busy, Core};
 use kraftd_network::server::{self, LogLevels, OpenFiles, Server, security};
 use kraftd_security::auth::{Credentials, TokenCredential};
@@ -18,9 +20,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-use super::cluster::{ADMIN, user};
 use super::counter::count;
-use super::quorum::{Quorum, new_topic};
 use super::row::Part::Brokers;
 use super::row::{Row, Scenario, row};
 

@@ -12,21 +12,19 @@
 
 #![allow(clippy::unwrap_used, reason = "a test's helpers unwrap as tests do")]
 
-mod cluster;
 mod counter;
 mod jobs;
 mod listener;
 mod program;
-mod quorum;
 mod requests;
 mod row;
 mod voters;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use kraftd_harness::growth::cluster::{self, Sizes};
+use kraftd_harness::growth::quorum::Quorum;
 use kraftd_network::wire::served_api;
 
-use self::cluster::Sizes;
-use self::quorum::Quorum;
 use self::row::{Part, Row, Scenario};
 
 /// The most that ten times the size may multiply a cost by. Searches take one or two more steps,

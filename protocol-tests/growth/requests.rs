@@ -14,10 +14,12 @@ use kraftd_core::controller::{Reply, Request};
 use kraftd_core::keys::loggers::Loggers;
 use kraftd_core::records::Endpoint;
 use kraftd_core::types::{NodeId, PartitionId, Uuid, features};
+use kraftd_harness::growth::cluster::{ADMIN, FIRST_BROKER, PARTITIONS, directories, topic, user};
+use kraftd_harness::growth::quorum::{
+    CLUSTER, LISTENER, Quorum, WITH_THE_WAIT, context, new_topic,
+};
 
-use super::cluster::{ADMIN, FIRST_BROKER, PARTITIONS, directories, topic, user};
 use super::counter::count;
-use super::quorum::{CLUSTER, LISTENER, Quorum, WITH_THE_WAIT, context, new_topic};
 use super::row::Part::{Acls, Brokers, Moves, Partitions, Topics, Users};
 use super::row::{Row, Scenario, row};
 

@@ -1,8 +1,7 @@
 //! A row of the table: an event, and what its cost may depend on.
 
 use kraftd_core::image::Image;
-
-use super::quorum::Quorum;
+use kraftd_harness::growth::quorum::Quorum;
 
 /// A kind of object in the metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,10 +2,10 @@
 
 use kraftd_core::raft::{self, RaftError, Request, Response, VoterNode};
 use kraftd_core::types::{ErrorCode, Offset};
+use kraftd_harness::growth::cluster::FIRST_BROKER;
+use kraftd_harness::growth::quorum::{SNAPSHOT, voter};
 
-use super::cluster::FIRST_BROKER;
 use super::counter::count;
-use super::quorum::{SNAPSHOT, voter};
 use super::row::Part::Brokers;
 use super::row::{Row, Scenario, row};
 

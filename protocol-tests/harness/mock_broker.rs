@@ -1,5 +1,4 @@
 //! The registration of a mock broker, and its responses to the queries for log ends.
-//! `compat/bench/crowd/` uses this file too.
 
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
@@ -17,14 +16,14 @@ use kraftd_core::types::features::supported_features;
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 
 /// Broker 1 has lost the tail of every so many partitions.
-pub(super) const CUT_EVERY: i32 = 100;
+pub const CUT_EVERY: i32 = 100;
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 /// The timestamps with which ListOffsets asks for the start and for the end of a log.
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 /// A new process, as after a crash.
-pub(super) fn registration(cluster_id: &str, id: i32, port: u16) -> m::BrokerRegistrationRequest {
+pub fn registration(cluster_id: &str, id: i32, port: u16) -> m::BrokerRegistrationRequest {
     let features = supported_features(false)
         .into_iter()
         .map(|(name, min, max)| {
@@ -48,7 +47,7 @@ pub(super) fn registration(cluster_id: &str, id: i32, port: u16) -> m::BrokerReg
 
 /// The frame that answers a request. `on_compared` gets the topic and the index of each partition
 /// whose log start the request asks for, which only a comparison does.
-pub(super) fn respond(
+pub fn respond(
     id: i32,
     mut frame: Bytes,
     on_compared: impl FnMut(&[u8], i32),
@@ -206,14 +205,14 @@ fn copy_length(from: &mut &[u8], out: &mut Vec<u8>) -> usize {
     length.value
 }
 
-pub(super) struct CompactLength {
-    pub(super) value: usize,
+pub struct CompactLength {
+    pub value: usize,
     /// The bytes of its encoding.
     size: usize,
 }
 
 /// The length of the compact array or string with which `bytes` begin.
-pub(super) fn compact_length(bytes: &[u8]) -> CompactLength {
+pub fn compact_length(bytes: &[u8]) -> CompactLength {
     let last = bytes.iter().position(|it| *it < 0x80).expect("a length");
     let encoded = bytes[..=last]
         .iter()

@@ -2,6 +2,6 @@
 
 /// `make quick` fails if the product no longer has these words. So they must be a literal, and
 /// contain no value that kraftd fills in.
-pub(crate) const fn phrase(words: &'static str) -> &'static str {
+pub const fn phrase(words: &'static str) -> &'static str {
     words
 }

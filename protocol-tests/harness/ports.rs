@@ -11,7 +11,7 @@ const PORTS: Range<u16> = 29_000..32_760;
 const BLOCK_PORTS: u16 = 20;
 
 /// Returns a different unused port on each call.
-pub(crate) fn free_port() -> u16 {
+pub fn free_port() -> u16 {
     static RESERVED: Mutex<Range<u16>> = Mutex::new(0..0);
     let mut reserved = RESERVED.lock().expect("the range had a free block");
     loop {

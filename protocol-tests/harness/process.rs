@@ -1,5 +1,4 @@
 //! One process under test: its output is read as it comes, and it is killed when dropped.
-//! `compat/` uses this file too.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
@@ -16,20 +15,20 @@ use super::timeout::{Timeout, now};
 /// Lines kept for a failure's report and for waits.
 const LINES_MAX: usize = 50_000;
 /// The timeout of a command or of a step in the helper JVM. Maven may have to download jars.
-pub(crate) const STEP_MAX: Duration = Duration::from_secs(900);
+pub const STEP_MAX: Duration = Duration::from_secs(900);
 /// The timeout of a line or of the end of a server, on a machine that is busy with other tests.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(90);
+pub const WAIT_MAX: Duration = Duration::from_secs(90);
 /// Lines shown of each process when a test fails.
 const LINES_SHOWN: usize = 40;
 
 #[expect(clippy::disallowed_methods, reason = "the delay is the fault")]
-pub(crate) fn hold(time: Duration) {
+pub fn hold(time: Duration) {
     thread::sleep(time);
 }
 
 /// Repeats `find` until it has a result; `None` if it has none within the limit. The pauses grow
 /// with the wait.
-pub(crate) fn poll<T>(limit: Duration, find: impl FnMut() -> Option<T>) -> Option<T> {
+pub fn poll<T>(limit: Duration, find: impl FnMut() -> Option<T>) -> Option<T> {
     poll_with(Timeout::new(limit), find)
 }
 
@@ -46,7 +45,7 @@ fn poll_with<T>(mut timeout: Timeout, mut find: impl FnMut() -> Option<T>) -> Op
 
 /// The output of a process so far.
 #[derive(Clone, Default)]
-pub(crate) struct Output(Arc<(Mutex<Lines>, Condvar)>);
+pub struct Output(Arc<(Mutex<Lines>, Condvar)>);
 
 #[derive(Default)]
 struct Lines {
@@ -60,7 +59,7 @@ struct Lines {
 
 impl Output {
     /// Adds the lines of a pipe as they come, so that the process never blocks on it.
-    pub(crate) fn read(&self, pipe: impl Read + Send + 'static) {
+    pub fn read(&self, pipe: impl Read + Send + 'static) {
         self.lines().open_pipes += 1;
         let output = self.clone();
         thread::spawn(move || {
@@ -98,7 +97,7 @@ impl Output {
 
     /// Waits for a line with the text, after the last awaited one.
     #[track_caller]
-    pub(crate) fn await_line(&self, text: &str) -> String {
+    pub fn await_line(&self, text: &str) -> String {
         let found = self.wait(WAIT_MAX, |lines| {
             let mut new = lines.all.range(lines.next..);
             lines.next += new.position(|line| line.contains(text))? + 1;
@@ -108,7 +107,7 @@ impl Output {
     }
 
     /// Waits for the end, and returns the lines after the last awaited one.
-    pub(crate) fn rest(&self) -> String {
+    pub fn rest(&self) -> String {
         self.wait(STEP_MAX, |_| None::<()>);
         let lines = self.lines();
         let rest = lines.all.range(lines.next..);
@@ -118,22 +117,22 @@ impl Output {
 
 /// A running server. Dropping it kills it, and shows its last lines when the test is failing;
 /// `COMPAT_LOGS=DIR` keeps all lines of all servers in files there.
-pub(crate) struct Server {
+pub struct Server {
     name: String,
     child: Arc<Mutex<Child>>,
     /// Its stdout and stderr.
-    pub(crate) output: Output,
+    pub output: Output,
     /// Dropping the sender ends the watchdog.
     watchdog: Option<Sender<()>>,
 }
 
 impl Server {
-    pub(crate) fn start(name: &str, command: &mut Command) -> Self {
+    pub fn start(name: &str, command: &mut Command) -> Self {
         Self::start_as_is(name, piped(command))
     }
 
     /// Reads only the streams that the command has piped.
-    pub(crate) fn start_as_is(name: &str, command: &mut Command) -> Self {
+    pub fn start_as_is(name: &str, command: &mut Command) -> Self {
         let (mut child, output) = (spawn(command), Output::default());
         output.lines().pid = Some(child.id());
         if let Some(pipe) = child.stdout.take() {
@@ -151,7 +150,7 @@ impl Server {
     }
 
     /// Kills it after this timeout, which also ends a test that blocks on its sockets or pipes.
-    pub(crate) fn limited_to(mut self, limit: Duration) -> Self {
+    pub fn limited_to(mut self, limit: Duration) -> Self {
         let (sender, dropped) = channel();
         let (name, child) = (self.name.clone(), Arc::clone(&self.child));
         let mut timeout = Timeout::with(Some(self.pid()), limit);
@@ -176,18 +175,18 @@ impl Server {
         self.child().try_wait().expect("a child can be waited for")
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child().id()
     }
 
-    pub(crate) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         let pid = Pid::from_child(&self.child());
         kill_process(pid, signal).expect("it runs");
     }
 
     /// Waits until any line since the start contains the text.
     #[track_caller]
-    pub(crate) fn until_says(&mut self, text: &str) {
+    pub fn until_says(&mut self, text: &str) {
         let find = |lines: &mut Lines| lines.all.iter().position(|line| line.contains(text));
         assert!(
             self.output.wait(WAIT_MAX, find).is_some(),
@@ -198,33 +197,33 @@ impl Server {
     }
 
     /// The lines logged so far that contain the text.
-    pub(crate) fn lines_with(&self, text: &str) -> Vec<String> {
+    pub fn lines_with(&self, text: &str) -> Vec<String> {
         let lines = self.output.lines();
         let found = lines.all.iter().filter(|line| line.contains(text));
         found.cloned().collect()
     }
 
     /// Up to `count` lines, starting at the last one that contains the text.
-    pub(crate) fn lines_from(&self, text: &str, count: usize) -> Vec<String> {
+    pub fn lines_from(&self, text: &str, count: usize) -> Vec<String> {
         let lines = self.output.lines();
         let at = lines.all.iter().rposition(|line| line.contains(text));
         let found = at.into_iter().flat_map(|at| lines.all.range(at..));
         found.take(count).cloned().collect()
     }
 
-    pub(crate) fn is_running(&mut self) -> bool {
+    pub fn is_running(&mut self) -> bool {
         self.exit_status().is_none()
     }
 
     /// Sends SIGKILL, unless it has ended, and waits for the exit.
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.child().kill().expect("a child can be killed");
         self.child().wait().expect("a child can be waited for");
     }
 
     /// Sends SIGTERM, waits for the exit, and returns the status and the duration.
     #[track_caller]
-    pub(crate) fn stop(&mut self) -> (ExitStatus, Duration) {
+    pub fn stop(&mut self) -> (ExitStatus, Duration) {
         let start = now();
         self.signal(Signal::TERM);
         (self.until_ends(), start.elapsed())
@@ -232,7 +231,7 @@ impl Server {
 
     /// Waits for the exit and for the last lines.
     #[track_caller]
-    pub(crate) fn until_ends(&mut self) -> ExitStatus {
+    pub fn until_ends(&mut self) -> ExitStatus {
         let timeout = Timeout::with(Some(self.pid()), WAIT_MAX);
         let status = poll_with(timeout, || self.exit_status());
         let Some(status) = status else {
@@ -240,6 +239,26 @@ impl Server {
         };
         self.output.wait(WAIT_MAX, |_| None::<()>);
         status
+    }
+
+    /// Waits for a successful end, and returns the log since the last awaited line.
+    #[track_caller]
+    pub fn finish(mut self) -> String {
+        let log = self.output.rest();
+        assert!(self.until_ends().success());
+        log
+    }
+
+    /// Sends SIGTERM, and continues like [`Self::finish`].
+    #[track_caller]
+    pub fn stop_with_log(self) -> String {
+        self.signal(Signal::TERM);
+        self.finish()
+    }
+
+    /// The content of `/proc/PID/status`.
+    pub fn status(&self) -> String {
+        std::fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("it runs")
     }
 }
 
@@ -261,22 +280,32 @@ impl Drop for Server {
 
 /// The result of a finished command.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub struct Ended {
     /// Exit code; none when a signal ended it.
-    pub(crate) code: Option<i32>,
-    pub(crate) out: String,
-    pub(crate) err: String,
+    pub code: Option<i32>,
+    pub out: String,
+    pub err: String,
+}
+
+impl Ended {
+    /// Checks the exit code and a part of stderr.
+    #[track_caller]
+    pub fn assert(&self, code: i32, text: &str) -> &Self {
+        let is_expected = self.code == Some(code) && self.err.contains(text);
+        assert!(is_expected, "expected {code} and {text:?}: {self:?}");
+        self
+    }
 }
 
 /// Runs a command to its end. One that takes longer than [`STEP_MAX`] is killed and fails the test.
 #[track_caller]
-pub(crate) fn run(command: &mut Command) -> Ended {
+pub fn run(command: &mut Command) -> Ended {
     run_as_is(piped(command))
 }
 
 /// Like [`run`], but reads only the streams that the command has piped.
 #[track_caller]
-pub(crate) fn run_as_is(command: &mut Command) -> Ended {
+pub fn run_as_is(command: &mut Command) -> Ended {
     let mut child = spawn(command);
     let (out, err) = (text_of(child.stdout.take()), text_of(child.stderr.take()));
     let timeout = Timeout::with(Some(child.id()), STEP_MAX);

@@ -1,12 +1,11 @@
 //! Forwards TCP connections. A test decides which connections pass, and when their bytes do.
-//! `compat/` uses this file too.
 
 use std::io::{self, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 
 /// Serves each connection on a thread of its own, until the listener is shut down.
-pub(crate) fn accept_in_background(
+pub fn accept_in_background(
     listener: TcpListener,
     serve: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static,
 ) {
@@ -20,11 +19,7 @@ pub(crate) fn accept_in_background(
 
 /// Copies all bytes in both directions, beginning with those that the caller has read to identify
 /// the client.
-pub(crate) fn forward(
-    client: &TcpStream,
-    mut server: &TcpStream,
-    already_read: &[u8],
-) -> io::Result<()> {
+pub fn forward(client: &TcpStream, mut server: &TcpStream, already_read: &[u8]) -> io::Result<()> {
     server.write_all(already_read)?;
 
     let copy = |mut from: &TcpStream, mut to: &TcpStream| io::copy(&mut from, &mut to).map(drop);
@@ -39,7 +34,7 @@ pub(crate) fn forward(
 
 /// Runs both directions of a connection. The end of either direction closes the connection, and so
 /// ends the other one.
-pub(crate) fn relay(
+pub fn relay(
     client: &TcpStream,
     server: &TcpStream,
     pass_requests: impl FnOnce() -> io::Result<()>,

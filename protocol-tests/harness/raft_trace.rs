@@ -8,12 +8,12 @@ use kraftd_core::raft::{
 use kraftd_core::types::{NodeId, OffsetAndEpoch, ReplicaKey};
 
 /// `3@20` is epoch 3 up to offset 20, as a snapshot id or the end of an epoch.
-pub(crate) fn end(id: OffsetAndEpoch) -> String {
+pub fn end(id: OffsetAndEpoch) -> String {
     format!("{}@{}", id.epoch, id.offset)
 }
 
 /// The node id with its directory id, `1.d11`, or alone if the directory is unknown.
-pub(crate) fn key(key: ReplicaKey) -> String {
+pub fn key(key: ReplicaKey) -> String {
     if key.directory.is_nil() {
         key.id.to_string()
     } else {
@@ -47,7 +47,7 @@ fn hint(hint: &LeaderHint) -> String {
 }
 
 /// The content of `quorum-state`.
-pub(crate) fn quorum_state(state: &QuorumState) -> String {
+pub fn quorum_state(state: &QuorumState) -> String {
     format!(
         "v{} epoch={} leader={} voted={} voters={}",
         state.kraft_version,
@@ -214,7 +214,7 @@ fn outcome(outcome: &PeerResponse) -> String {
 }
 
 /// A write in one line.
-pub(crate) fn write(write: &Write) -> String {
+pub fn write(write: &Write) -> String {
     match write {
         Write::Append {
             first, end, epoch, ..
@@ -240,7 +240,7 @@ pub(crate) fn write(write: &Write) -> String {
 }
 
 /// An output in one line, followed by an indented one for each output after its write.
-pub(crate) fn output(output: &Output) -> Vec<String> {
+pub fn output(output: &Output) -> Vec<String> {
     let Output::Write {
         token,
         write: what,
@@ -326,7 +326,7 @@ fn plain(output: &Output) -> String {
 }
 
 /// An input in one line.
-pub(crate) fn input(input: &Input) -> String {
+pub fn input(input: &Input) -> String {
     match input {
         Input::Request {
             ticket, request, ..

@@ -1,5 +1,4 @@
-//! Pseudo-terminals, in which a command also prints its progress and its remarks. `compat/` uses
-//! this file too.
+//! Pseudo-terminals, in which a command also prints its progress and its remarks.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -14,7 +13,7 @@ use super::process::Server;
 
 /// Opens a pseudo-terminal without a size, so that no line is wrapped. Returns its screen, and the
 /// side to which a program writes.
-pub(crate) fn open_terminal() -> (File, File) {
+pub fn open_terminal() -> (File, File) {
     let screen = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a pseudo-terminal");
     fcntl_setfd(&screen, FdFlags::CLOEXEC).expect("it is open");
     grantpt(&screen).expect("it is open");
@@ -27,7 +26,7 @@ pub(crate) fn open_terminal() -> (File, File) {
 }
 
 /// Starts a command whose stderr is a pseudo-terminal.
-pub(crate) fn start_in_terminal(mut command: Command) -> Server {
+pub fn start_in_terminal(mut command: Command) -> Server {
     let (screen, terminal) = open_terminal();
     command.env("NO_COLOR", "1");
     command.stdout(Stdio::piped()).stderr(terminal);

@@ -1,5 +1,5 @@
 //! The whole truth about one replica's log, what a broker answers about it, and the proof in
-//! terms of messages. The simulation and the twins judge each overruling with this file.
+//! terms of messages. The simulation and the model comparison judge each overruling with it.
 //!
 //! `compat/brokers/log_ends/files.rs` compares the answers with those of Java brokers.
 
@@ -8,7 +8,7 @@ use kraftd_core::types::log_end::{
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub struct Entry {
     pub epoch: i32,
     /// Tells the messages of a partition apart.
     pub id: i64,
@@ -32,7 +32,7 @@ impl Entry {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TrueLog {
+pub struct TrueLog {
     /// From offset 0 on, with the deleted ones.
     pub entries: Vec<Entry>,
     pub start: usize,
@@ -45,7 +45,7 @@ pub(crate) struct TrueLog {
 }
 
 impl TrueLog {
-    pub(crate) fn kept(&self) -> impl DoubleEndedIterator<Item = (usize, &Entry)> + Clone {
+    pub fn kept(&self) -> impl DoubleEndedIterator<Item = (usize, &Entry)> + Clone {
         self.entries.iter().enumerate().skip(self.start)
     }
 
@@ -97,7 +97,7 @@ impl TrueLog {
     }
 
     /// The result of kraftd's query.
-    pub(crate) fn answer(&self, questions: Option<&Questions>) -> Result<LogEnd, NoLogEnd> {
+    pub fn answer(&self, questions: Option<&Questions>) -> Result<LogEnd, NoLogEnd> {
         let details =
             questions.map(|questions| self.details(questions).ok_or(NoLogEnd::Unavailable));
         Ok(LogEnd {
@@ -143,13 +143,13 @@ impl TrueLog {
     }
 
     /// The number of messages that both logs have had from offset 0 on.
-    pub(crate) fn shared(&self, other: &Self) -> usize {
+    pub fn shared(&self, other: &Self) -> usize {
         let pairs = self.entries.iter().zip(&other.entries);
         pairs.take_while(|(one, other)| one.id == other.id).count()
     }
 
     /// The offsets of the messages that `choice` has, and that are in a hole of this log.
-    pub(crate) fn lacks_of(&self, choice: &Self) -> Vec<usize> {
+    pub fn lacks_of(&self, choice: &Self) -> Vec<usize> {
         let shared = self.start..self.shared(choice);
         let offsets = choice.stored().map(|(offset, _)| offset);
         let lacking =
@@ -159,7 +159,7 @@ impl TrueLog {
 
     /// Whether a hole has cost this log a message of `choice`, and is none of those that
     /// `docs/protection-rules.md` lists as invisible.
-    pub(crate) fn has_visible_hole(&self, choice: &Self) -> bool {
+    pub fn has_visible_hole(&self, choice: &Self) -> bool {
         let lacking = self.lacks_of(choice);
         if lacking.is_empty() {
             return false;
@@ -184,7 +184,7 @@ impl TrueLog {
     ///
     /// A follower truncates its log where it diverges from the leader's, and adopts the leader's
     /// log start. The messages in its own holes count too, because another copy can have them.
-    pub(crate) fn erased_only_by(&self, leader: &Self, choice: &Self) -> Vec<i64> {
+    pub fn erased_only_by(&self, leader: &Self, choice: &Self) -> Vec<i64> {
         let kept_under = |elected: &Self| self.start.max(elected.start)..self.shared(elected);
         let kept_under_leader = kept_under(leader);
 
@@ -203,7 +203,7 @@ impl TrueLog {
     }
 
     /// Whether this log has the offsets of all messages of `choice`, and more.
-    pub(crate) fn replaces(&self, choice: &Self) -> bool {
+    pub fn replaces(&self, choice: &Self) -> bool {
         let shared = self.shared(choice);
         let has_or_may_lack = |(offset, entry): (usize, &Entry)| {
             if offset < self.start {

@@ -1,8 +1,7 @@
 //! The replicas of the model brokers.
 
 use kraftd_core::types::Uuid;
-
-use crate::true_log::{Entry, TrueLog};
+use kraftd_harness::true_log::{Entry, TrueLog};
 
 pub(crate) const TOPIC: Uuid = Uuid::from_u128(0x70);
 

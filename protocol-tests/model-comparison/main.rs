@@ -20,8 +20,6 @@ mod play;
 mod scenario;
 mod sick;
 mod traps;
-#[path = "../harness/true_log.rs"]
-mod true_log;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -8,9 +8,9 @@ use kraftd_core::records::Record;
 use kraftd_core::records::rescue::Rescue;
 use kraftd_core::types::proof::Proof;
 use kraftd_core::types::{NodeId, PartitionId};
+use kraftd_harness::true_log::TrueLog;
 
 use crate::logs::{Messages, TOPIC};
-use crate::true_log::TrueLog;
 
 /// Why Kafka could elect a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

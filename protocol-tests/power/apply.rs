@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::MetaProperties;
 use kraftd_storage::backup::replace::Replacement;
 use kraftd_storage::backup::staged::NewConfigFile;
@@ -13,7 +14,6 @@ use kraftd_storage::fs::SyncCallSite;
 use kraftd_storage::listing::PARTITION_DIR;
 
 use super::backup::{FOLDER, identity, write_folder};
-use super::memory::Memory;
 use super::state::{ROOT, open, partition};
 use super::tool::{self, Files, Tool, Verdict, examine, files, invariant};
 

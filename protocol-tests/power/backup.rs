@@ -5,6 +5,7 @@ use std::path::Path;
 
 use kraftd_core::records::{NoOpRecord, Record};
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, Timestamp, Uuid};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::MetaProperties;
 use kraftd_storage::backup::archive;
 use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
@@ -14,7 +15,6 @@ use kraftd_storage::fs::SyncCallSite;
 use kraftd_storage::listing::PARTITION_DIR;
 use tempfile::TempDir;
 
-use super::memory::Memory;
 use super::tool::{self, Files, Tool, Verdict, examine, files, invariant};
 
 pub(super) const FOLDER: &str = "/moves/new/node-1";

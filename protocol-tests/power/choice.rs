@@ -4,10 +4,10 @@ use kraftd_core::disk::Command;
 use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::types::conflict::{HaltScope, HistoryConflict};
 use kraftd_core::types::{NodeId, Offset, SplitMix, Timestamp, Token};
+use kraftd_harness::memory_fs::Memory;
 
 use super::invariants::segments;
 use super::life::Life;
-use super::memory::Memory;
 use super::scripts::PAST;
 use super::state::{open_with, partition};
 

@@ -12,10 +12,10 @@ use kraftd_core::records::{NoOpRecord, Record, VersionedRecord};
 use kraftd_core::types::{
     Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, SplitMix, Timestamp, Token,
 };
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::snapshot::{self, SnapshotWriter};
 use kraftd_storage::store::Job;
 
-use super::memory::Memory;
 use super::process::Process;
 use super::state::{SEGMENT_BYTES, State, partition};
 

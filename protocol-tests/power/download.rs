@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::copy::{CopiedSegment, CopiedSnapshot};
 use kraftd_storage::fs::SyncCallSite;
-
-use super::memory::Memory;
 
 /// Whether both files survive a power cut, and the syncs on the way.
 fn download(ignored: Option<SyncCallSite>) -> (bool, Vec<SyncCallSite>) {

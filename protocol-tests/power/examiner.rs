@@ -6,9 +6,9 @@ use std::path::Path;
 use std::rc::Rc;
 
 use kraftd_core::types::SplitMix;
+use kraftd_harness::memory_fs::Memory;
 
 use super::invariants::{self, Promise, Verdict, invariant};
-use super::memory::Memory;
 use super::process::Cut;
 use super::state::{self, ROOT, State};
 

@@ -2,10 +2,10 @@
 //! promises, also if it starts again without a reboot.
 
 use kraftd_core::types::SplitMix;
+use kraftd_harness::memory_fs::Memory;
 
 use super::examiner::Examiner;
 use super::life::Life;
-use super::memory::Memory;
 use super::sample::{SAMPLE, Step, long_seeds, steps};
 
 /// So many steps follow a fault that does not end the process.

@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use kraftd_core::raft::{Loss, LossSeverity};
 use kraftd_core::types::Offset;
+use kraftd_harness::memory_fs::Memory;
 
-use super::memory::Memory;
 use super::state::{State, partition};
 
 /// A violated invariant, with the details after a colon.

@@ -6,12 +6,12 @@ use std::rc::Rc;
 use kraftd_core::disk::Command;
 use kraftd_core::raft::LossSeverity;
 use kraftd_core::types::{OffsetAndEpoch, SplitMix, Timestamp};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::snapshot;
 use kraftd_storage::store::Job;
 
 use super::commands::{Commands, snapshot_file};
 use super::invariants::{self, Damage, Promise, Verdict, has_extension, invariant};
-use super::memory::Memory;
 use super::process::{Cut, Process};
 use super::state::{self, ROOT, State, partition};
 

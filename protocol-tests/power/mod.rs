@@ -17,7 +17,6 @@ mod held;
 mod invariants;
 mod large_snapshot;
 mod life;
-mod memory;
 mod mirror;
 mod process;
 mod sample;

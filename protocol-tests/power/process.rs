@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use kraftd_core::disk::{Command, Completion};
 use kraftd_core::types::Instant;
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::fs::SyncCallSite;
 use kraftd_storage::store::{Job, Store};
 
 use super::invariants::Promise;
-use super::memory::Memory;
 use super::state::State;
 
 /// A moment at which the process can end.

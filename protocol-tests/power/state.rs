@@ -9,12 +9,11 @@ use kraftd_core::raft::{Loss, QuorumState};
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::conflict::Choice;
 use kraftd_core::types::{Epoch, Instant, NodeId, Offset, OffsetAndEpoch, Timestamp, Token, Uuid};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::directory::{DirectoryOptions, OpenedDirectories, PARTITION_DIR, open_store};
 use kraftd_storage::format::FirstSnapshot;
 use kraftd_storage::store::{Job, Store};
 use kraftd_storage::{MetaProperties, RepairOptions, StorageFault, format, snapshot};
-
-use super::memory::Memory;
 
 /// `format` creates both of these directories.
 pub(super) const ROOT: &str = "/volume/log";

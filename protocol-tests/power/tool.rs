@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use kraftd_core::types::SplitMix;
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::fs::SyncCallSite;
-
-use super::memory::Memory;
 
 pub(super) type Verdict = Result<(), String>;
 

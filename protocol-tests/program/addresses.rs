@@ -4,8 +4,8 @@ use kafka_protocol::messages::DescribeQuorumRequest;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::node::{CLUSTER, Node};
+use crate::setup::controller::Kraftd;
+use crate::setup::node::{CLUSTER, Node};
 
 /// The core decides by this entry which address a leader announces, and records at an upgrade.
 #[test]

@@ -11,9 +11,9 @@ use kafka_protocol::messages::{
 };
 
 use super::invalid_requests::status_kib;
-use crate::harness::controller::Kraftd;
-use crate::harness::program::serve;
-use crate::harness::requests::exchange_frame;
+use crate::setup::controller::Kraftd;
+use crate::setup::program::serve;
+use crate::setup::requests::exchange_frame;
 
 const SECRET: &str = "Earl-Grey";
 

@@ -10,14 +10,15 @@ use kafka_protocol::messages::{self as m, TopicName};
 use kafka_protocol::protocol::{HeaderVersion, Request};
 use kraftd_core::keys::AUDIT_RECORDS;
 use kraftd_core::records::audit::Audit;
+use kraftd_harness::fixture::metadata_records;
+use kraftd_harness::process::Ended;
+use kraftd_test_support::fixtures;
 use serde_json::{Value, json};
 
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::fixture::{fixtures, metadata_records};
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::Ended;
-use crate::harness::program::{output, serve};
-use crate::harness::requests::{heartbeat, registration};
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::program::{output, serve};
+use crate::setup::requests::{heartbeat, registration};
 
 const OPEN: &str = "allow.everyone.if.no.acl.found=true\nsuper.users=User:ANONYMOUS;User:shop";
 const THREADS: &str = "log.cleaner.threads";

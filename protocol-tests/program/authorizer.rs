@@ -2,13 +2,13 @@
 
 use kafka_protocol::messages::{BrokerId, TopicName, VoteRequest, vote_request};
 use kafka_protocol::protocol::StrBytes;
+use kraftd_harness::ports::free_port;
+use kraftd_harness::timeout::Timeout;
 use rustix::process::Signal;
 
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::ports::free_port;
-use crate::harness::requests::heartbeat;
-use crate::harness::timeout::Timeout;
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::requests::heartbeat;
 
 /// Sends a vote request of node 2 and returns the error code.
 fn vote(kraftd: &Kraftd) -> i16 {

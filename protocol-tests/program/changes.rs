@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::records::Record;
 use kraftd_core::types::Uuid;
+use kraftd_harness::fixture::{files, metadata_folders, metadata_records};
+use kraftd_test_support::fixtures;
 use serde_json::Value;
 
-use crate::harness::fixture::{files, fixtures, metadata_folders, metadata_records};
-use crate::harness::program::output;
+use crate::setup::program::output;
 
 /// The part of the metadata that the test compares.
 #[derive(Clone, Default)]

@@ -5,10 +5,12 @@ use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use crate::harness::fixture::{LOG, copy, fixtures};
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::{run, run_as_is};
-use crate::harness::program::{kraftd, output, run_in};
+use kraftd_harness::fixture::{LOG, copy};
+use kraftd_harness::process::{run, run_as_is};
+use kraftd_test_support::fixtures;
+
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::program::{kraftd, output, run_in};
 
 /// A stdout whose reader has closed it.
 fn closed() -> Stdio {
@@ -234,7 +236,7 @@ fn wrong_usage_answered_with_a_suggestion() {
         assert!(!is_advice || ended.err.lines().count() == 1, "{ended:?}");
     }
     let dump = kraftd(&["dump", source, "--topic", "no-such-topic"]);
-    crate::harness::terminal::start_in_terminal(dump).until_says("no record matches");
+    kraftd_harness::terminal::start_in_terminal(dump).until_says("no record matches");
 }
 
 #[test]

@@ -2,10 +2,11 @@
 
 use std::fs;
 
-use crate::harness::fixture::{content, copy};
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::run;
-use crate::harness::program::{kraftd, output};
+use kraftd_harness::fixture::{content, copy};
+use kraftd_harness::process::run;
+
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::program::{kraftd, output};
 
 /// Every command refuses the node's `dir` with these words, and none suggests to format.
 #[track_caller]

@@ -4,12 +4,13 @@
 use std::fs;
 use std::net::TcpListener;
 
+use kraftd_harness::fixture::{content, files};
+use kraftd_harness::ports::free_port;
+use kraftd_test_support::fixtures;
 use tempfile::TempDir;
 
 use super::recover::{json, with_old};
-use crate::harness::fixture::{content, files, fixtures};
-use crate::harness::ports::free_port;
-use crate::harness::program::{kraftd, run_in, serve};
+use crate::setup::program::{kraftd, run_in, serve};
 
 const NO_RESTORE: &str = "cannot restore";
 

@@ -2,12 +2,12 @@
 
 use std::fs;
 
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{Ended, run};
 use tempfile::TempDir;
 
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::{Ended, run};
-use crate::harness::program::kraftd;
+use crate::setup::node::HOST;
+use crate::setup::program::kraftd;
 
 /// A directory with the valid `server.properties` of a controller, in six lines.
 struct Workspace {

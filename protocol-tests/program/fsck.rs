@@ -2,10 +2,11 @@
 
 use std::fs;
 
-use crate::harness::fixture::edit;
-use crate::harness::node::Node;
-use crate::harness::process::run;
-use crate::harness::program::kraftd_after;
+use kraftd_harness::fixture::edit;
+use kraftd_harness::process::run;
+
+use crate::setup::node::Node;
+use crate::setup::program::kraftd_after;
 
 /// The second batch of the log.
 const BATCH: std::ops::Range<usize> = 174..504;

@@ -1,14 +1,12 @@
 //! `make growth` has a row for each command and each route.
 
-#[path = "../growth/program/rows.rs"]
-mod rows;
-
 use std::fs;
 
+use kraftd_harness::growth::rows;
+use kraftd_test_support::root;
 use regex::Regex;
 
-use crate::harness::program::output;
-use crate::tidy::root;
+use crate::setup::program::output;
 
 /// The first group of each match of `pattern`.
 fn found(pattern: &str, text: &str) -> Vec<String> {
@@ -28,7 +26,7 @@ fn each_command_has_a_row() {
 
     let all = rows::ALL.concat();
     commands.retain(|command| !all.iter().any(|row| row.split(' ').next() == Some(command)));
-    assert_eq!(commands, [""; 0], "add them to growth/program/rows.rs");
+    assert_eq!(commands, [""; 0], "add them to harness/growth/rows.rs");
 }
 
 #[test]
@@ -47,5 +45,5 @@ fn each_route_and_view_has_a_row() {
             .filter_map(|row| row.strip_prefix(route));
         !rests.any(|rest| rest.is_empty() || rest.starts_with(['?', '&']) || route.ends_with('/'))
     });
-    assert_eq!(routes, [""; 0], "add them to growth/program/rows.rs");
+    assert_eq!(routes, [""; 0], "add them to harness/growth/rows.rs");
 }

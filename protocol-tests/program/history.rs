@@ -4,13 +4,13 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
 use kraftd_core::types::shell::word;
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{Server, poll, run};
+use kraftd_test_support::fixtures;
 use rustix::process::Signal;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::fixtures;
-use crate::harness::ports::free_port;
-use crate::harness::process::{Server, poll, run};
-use crate::harness::program::{LIMIT, command, kraftd, output, serve};
+use crate::setup::controller::Kraftd;
+use crate::setup::program::{LIMIT, command, kraftd, output, serve};
 
 const KEY: &str = "log.cleaner.threads";
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiVersionsRequest;
 
-use crate::harness::controller::Kraftd;
+use crate::setup::controller::Kraftd;
 
 /// A request frame: length, header version 2 (null client id, no tagged fields), body.
 fn frame(api: i16, version: i16, body: &[u8]) -> Vec<u8> {

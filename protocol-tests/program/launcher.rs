@@ -7,14 +7,14 @@ use std::net::TcpStream;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::process::Command;
 
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{WAIT_MAX, poll, run};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::harness::controller::AUTHORIZER;
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::{WAIT_MAX, poll, run};
-use crate::harness::program::{BINARY, command, kraftd, serve};
+use crate::setup::controller::AUTHORIZER;
+use crate::setup::node::HOST;
+use crate::setup::program::{BINARY, command, kraftd, serve};
 
 /// Follows `JAVA_HOME` like the wrappers of version managers, and otherwise prints its arguments.
 const JVM: &str = "#!/bin/sh\n[ -z \"$JAVA_HOME\" ] || exec \"$JAVA_HOME/bin/java\" \"$@\"\n\

@@ -1,7 +1,7 @@
 //! Loggers that are parts of a module.
 
-use crate::harness::controller::Kraftd;
-use crate::harness::program::serve;
+use crate::setup::controller::Kraftd;
+use crate::setup::program::serve;
 
 #[test]
 fn loggers_for_loading_and_registration_select_their_lines() {

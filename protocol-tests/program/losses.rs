@@ -15,14 +15,14 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::describe_quorum_response::PartitionData as Description;
 use kafka_protocol::protocol::Request;
 use kraftd_core::types::{Epoch, ErrorCode};
+use kraftd_harness::fixture::{copy, edit};
+use kraftd_harness::process::{Server, WAIT_MAX, poll, run};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::harness::fixture::{copy, edit};
-use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
-use crate::harness::process::{Server, WAIT_MAX, poll, run};
-use crate::harness::program::{POD, output, serve};
-use crate::harness::requests::{call, fetch, heartbeat, registration};
+use crate::setup::node::{CLUSTER, HOST, Node, static_voters};
+use crate::setup::program::{POD, output, serve};
+use crate::setup::requests::{call, fetch, heartbeat, registration};
 
 const UNPROVEN: &str = "continues without proof";
 const RECOVERED: &str = "Recovery complete";

@@ -6,16 +6,17 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
+use kraftd_harness::fixture::{content, copy, edit};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{Ended, Server, WAIT_MAX, poll, run};
+use kraftd_test_support::fixtures;
 use tempfile::TempDir;
 
 use super::http::views::broker::start_without_quorum;
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::fixture::{content, copy, edit, fixtures};
-use crate::harness::node::{CLUSTER, HOST, Node};
-use crate::harness::ports::free_port;
-use crate::harness::process::{Ended, Server, WAIT_MAX, poll, run};
-use crate::harness::program::{kraftd, serve};
-use crate::harness::requests::{heartbeat, registration};
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::{CLUSTER, HOST, Node};
+use crate::setup::program::{kraftd, serve};
+use crate::setup::requests::{heartbeat, registration};
 
 const ACCESS: &str = "super.users=User:ANONYMOUS";
 const ACTIVE: &str = "active controller in epoch";

@@ -10,13 +10,13 @@ use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{FeatureLevelRecord, Record, TopicRecord};
 use kraftd_core::types::features::METADATA_VERSION;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, SplitMix, Timestamp, Uuid};
+use kraftd_harness::process::run;
 use kraftd_storage::MetaProperties;
 use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
 use kraftd_storage::listing::PARTITION_DIR;
 use kraftd_storage::reader::log_path;
 
-use crate::harness::process::run;
-use crate::harness::program::kraftd;
+use crate::setup::program::kraftd;
 
 const TIME: Timestamp = Timestamp(1_750_000_000_000);
 const LAST_EPOCH: i32 = 6;

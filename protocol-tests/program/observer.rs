@@ -5,13 +5,14 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use kraftd_core::records::batch::BatchBuilder;
+use kraftd_harness::fixture::{LOG, batches, content, copy, edit};
+use kraftd_harness::process::{Output, Server, run};
+use kraftd_test_support::fixtures;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{LOG, batches, content, copy, edit, fixtures};
-use crate::harness::process::{Output, Server, run};
-use crate::harness::program::{LIMIT, kraftd, output};
+use crate::setup::controller::Kraftd;
+use crate::setup::program::{LIMIT, kraftd, output};
 
 const PATH: &str = "configs/BROKER:1/log.cleaner.threads";
 

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{Record, TopicRecord};
 use kraftd_core::types::Uuid;
+use kraftd_harness::fixture::{batches, content, copy, edit, files};
+use kraftd_harness::process::run;
+use kraftd_test_support::fixtures;
 use rustix::process::Signal;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{batches, content, copy, edit, files, fixtures};
-use crate::harness::node::{HOST, Node};
-use crate::harness::process::run;
-use crate::harness::program::{kraftd_after, output, run_in};
+use crate::setup::controller::Kraftd;
+use crate::setup::node::{HOST, Node};
+use crate::setup::program::{kraftd_after, output, run_in};
 
 const PARTITION: &str = "__cluster_metadata-0";
 

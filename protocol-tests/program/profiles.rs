@@ -3,12 +3,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{Ended, run};
 use tempfile::TempDir;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::ports::free_port;
-use crate::harness::process::{Ended, run};
-use crate::harness::program::kraftd;
+use crate::setup::controller::Kraftd;
+use crate::setup::program::kraftd;
 
 const JAAS: &str =
     "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required";

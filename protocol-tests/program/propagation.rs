@@ -6,8 +6,8 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use rustix::process::Signal;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::requests::{heartbeat, registration};
+use crate::setup::controller::Kraftd;
+use crate::setup::requests::{heartbeat, registration};
 
 #[test]
 fn shutdown_sends_the_response_that_waits_for_a_broker() {

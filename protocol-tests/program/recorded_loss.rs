@@ -1,8 +1,9 @@
 //! `recover`, `backup` and `fsck` on a voter that found damage and has no leader to repair it.
 
-use crate::harness::fixture::{copy, edit};
-use crate::harness::node::Node;
-use crate::harness::program::run_in;
+use kraftd_harness::fixture::{copy, edit};
+
+use crate::setup::node::Node;
+use crate::setup::program::run_in;
 
 /// Runs node 1 of three static voters on a damaged directory until it has recorded its loss.
 fn record_loss() -> Node {

@@ -3,12 +3,14 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use kraftd_harness::fixture::{self, LOG, content, files};
+use kraftd_harness::process::run;
+use kraftd_test_support::fixtures;
+use kraftd_test_support::recording::RELEASES;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::fixture::{self, LOG, RELEASES, content, files, fixtures};
-use crate::harness::process::run;
-use crate::harness::program::{kraftd_after, run_in};
+use crate::setup::program::{kraftd_after, run_in};
 
 /// A directory with the log directory `old`.
 pub(super) fn with_old(release: &str, kind: &str) -> TempDir {

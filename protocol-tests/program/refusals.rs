@@ -4,15 +4,15 @@ use std::io::{Read as _, Write as _};
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{WAIT_MAX, poll};
+use kraftd_test_support::root;
 use serde_json::Value;
 
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::ports::free_port;
-use crate::harness::process::{WAIT_MAX, poll};
-use crate::harness::program::output;
-use crate::harness::requests::{call, fetch, heartbeat, registration};
-use crate::tidy::root;
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::program::output;
+use crate::setup::requests::{call, fetch, heartbeat, registration};
 
 fn status(kraftd: &Kraftd) -> Value {
     let address = format!("--bootstrap-controller=localhost:{}", kraftd.node.port);

@@ -5,14 +5,13 @@ use std::path::Path;
 
 use kraftd_core::records::Record;
 use kraftd_core::records::batch::BatchBuilder;
+use kraftd_harness::fixture::{LOG, batches, copy, edit, metadata_folders, metadata_records};
+use kraftd_test_support::fixtures;
 use serde_json::{Value, json};
 
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{
-    LOG, batches, copy, edit, fixtures, metadata_folders, metadata_records,
-};
-use crate::harness::node::Node;
-use crate::harness::program::output;
+use crate::setup::controller::Kraftd;
+use crate::setup::node::Node;
+use crate::setup::program::output;
 
 fn rehearse(dir: &Path, more: &[&str]) -> (Option<i32>, Value) {
     let ended = output(&[&["rehearse", dir.to_str().unwrap(), "--json"], more].concat());

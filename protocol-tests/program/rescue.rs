@@ -6,9 +6,10 @@ use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::comparison::{Comparison, Doubt};
 use kraftd_core::records::rescue::Rescue;
 use kraftd_core::types::proof::Proof;
+use kraftd_harness::fixture::{batches, metadata_records};
+use kraftd_test_support::fixtures;
 
-use crate::harness::fixture::{batches, fixtures, metadata_records};
-use crate::harness::program::output;
+use crate::setup::program::output;
 
 const ENDS: &str = "the log of broker 2 ends at offset 100 in epoch 0, and the log of broker 1, \
     which Kafka would elect, ends at offset 50 in epoch 0";

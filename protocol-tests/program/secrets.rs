@@ -6,12 +6,12 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use kraftd_harness::process::{WAIT_MAX, poll, run};
 use rustix::process::Signal;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::{WAIT_MAX, poll, run};
-use crate::harness::program::{kraftd_after, serve};
+use crate::setup::controller::Kraftd;
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::program::{kraftd_after, serve};
 
 const PARTITION: &str = "__cluster_metadata-0";
 

@@ -4,10 +4,11 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::{Server, WAIT_MAX, run};
-use crate::harness::program::{kraftd, run_in, serve};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{Server, WAIT_MAX, run};
+
+use crate::setup::node::HOST;
+use crate::setup::program::{kraftd, run_in, serve};
 
 /// A controller without a file, on the log directory `data`.
 fn container(dir: &Path, format_options: &str) -> Command {

@@ -4,8 +4,8 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use rustix::process::Signal;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::requests::{heartbeat, registration};
+use crate::setup::controller::Kraftd;
+use crate::setup::requests::{heartbeat, registration};
 
 const BROKERS: [i32; 2] = [2, 3];
 const WAITS: &str = "Staying in the quorum";

@@ -8,16 +8,16 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use kafka_protocol::messages::ApiVersionsRequest;
+use kraftd_harness::fixture::{self, edit};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::Server;
 use rustix::pipe::fcntl_setpipe_size;
 use rustix::process::Signal;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{self, edit};
-use crate::harness::node::{CLUSTER, Node, static_voters};
-use crate::harness::ports::free_port;
-use crate::harness::process::Server;
-use crate::harness::program::{LIMIT, is_ignored, kraftd_after, serve};
-use crate::harness::requests::exchange;
+use crate::setup::controller::Kraftd;
+use crate::setup::node::{CLUSTER, Node, static_voters};
+use crate::setup::program::{LIMIT, is_ignored, kraftd_after, serve};
+use crate::setup::requests::exchange;
 
 /// The length of the damaged end of a log. Each byte may begin a batch, so the search for one takes
 /// seconds.

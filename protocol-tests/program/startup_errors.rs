@@ -13,11 +13,11 @@ use kraftd::inspection::source::past::{self, At};
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{Record, ZkMigrationStateRecord};
 use kraftd_core::types::Epoch;
+use kraftd_harness::fixture::{content, edit};
+use kraftd_harness::process::{Ended, run};
 
-use crate::harness::fixture::{content, edit};
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::{Ended, run};
-use crate::harness::program::{BINARY, command, output};
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::program::{BINARY, command, output};
 
 fn formatted() -> Node {
     let node = Node::new();

@@ -3,9 +3,11 @@
 use std::fs::{self, File};
 use std::process::Stdio;
 
-use crate::harness::fixture::{copy, fixtures};
-use crate::harness::process::{run, run_as_is};
-use crate::harness::program::{kraftd, run_in};
+use kraftd_harness::fixture::copy;
+use kraftd_harness::process::{run, run_as_is};
+use kraftd_test_support::fixtures;
+
+use crate::setup::program::{kraftd, run_in};
 
 #[test]
 fn backup_goes_to_stdout_unless_that_would_lose_it() {

@@ -7,14 +7,14 @@ use anstream::adapter::strip_str;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::protocol::StrBytes;
+use kraftd_harness::terminal::open_terminal;
+use kraftd_test_support::fixtures;
 use rustix::termios::{Winsize, tcsetwinsize};
 
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::fixtures;
-use crate::harness::node::HOST;
-use crate::harness::program::{kraftd, output};
-use crate::harness::requests::{heartbeat, registration};
-use crate::harness::terminal::open_terminal;
+use crate::setup::controller::Kraftd;
+use crate::setup::node::HOST;
+use crate::setup::program::{kraftd, output};
+use crate::setup::requests::{heartbeat, registration};
 
 const COLUMNS: u16 = 80;
 

@@ -4,9 +4,9 @@ use kafka_protocol::messages::BeginQuorumEpochRequest;
 use kafka_protocol::messages::begin_quorum_epoch_request::{PartitionData, TopicData};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::node::CLUSTER;
-use crate::harness::requests::call;
+use crate::setup::controller::Kraftd;
+use crate::setup::node::CLUSTER;
+use crate::setup::requests::call;
 
 #[test]
 fn second_leader_ends_the_process_with_both_ids() {

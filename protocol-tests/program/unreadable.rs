@@ -7,10 +7,10 @@ use std::path::Path;
 
 use kraftd_core::records::batch::{BATCH_BYTES_MAX, BatchBuilder};
 use kraftd_core::records::{ConfigRecord, FeatureLevelRecord, Record};
+use kraftd_harness::fixture::{batches, content, edit};
 
-use crate::harness::fixture::{batches, content, edit};
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::program::output;
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::program::output;
 
 /// An invalid value of a record, and the reported error.
 const UNREADABLE: [(&[u8], &str); 3] = [

@@ -2,9 +2,10 @@
 
 use std::fs;
 
-use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
-use crate::harness::process::{Server, WAIT_MAX, poll};
-use crate::harness::program::{output, serve};
+use kraftd_harness::process::{Server, WAIT_MAX, poll};
+
+use crate::setup::node::{CLUSTER, HOST, Node, static_voters};
+use crate::setup::program::{output, serve};
 
 const ACTIVE: &str = "is the active controller";
 

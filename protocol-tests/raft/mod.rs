@@ -20,11 +20,10 @@
 
 mod answers;
 pub(crate) mod args;
-mod trace;
 mod voters;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use kraftd_core::raft::{
     BeginQuorumEpochRequest, Boot, ControlRecord, DescribeQuorumRequest, EndQuorumEpochRequest,
@@ -34,6 +33,9 @@ use kraftd_core::raft::{
 use kraftd_core::types::{
     CallId, Epoch, Instant, NodeId, Now, Offset, ReplicaKey, Ticket, Timestamp, Token,
 };
+use kraftd_harness::raft_trace;
+use kraftd_test_support::golden::assert_golden;
+use kraftd_test_support::root;
 
 use self::args::{Args, LISTENER, cluster, end, endpoints, key, number, voter};
 
@@ -243,7 +245,7 @@ impl Stage {
         let mut outputs = Vec::new();
         self.raft.handle(now, input, &mut outputs);
         for output in outputs {
-            trace.extend(trace::output(&output));
+            trace.extend(raft_trace::output(&output));
             if let Output::Write { token, then, .. } = output {
                 self.disk.push_back((token, then));
             }
@@ -263,11 +265,11 @@ impl Stage {
                 listener: LISTENER.into(),
                 request,
             };
-            trace.push(trace::input(&input));
+            trace.push(raft_trace::input(&input));
             return self.handle(input, trace);
         }
         if let Some(input) = other_input(command, args) {
-            trace.push(trace::input(&input));
+            trace.push(raft_trace::input(&input));
             return self.handle(input, trace);
         }
         match command {
@@ -327,7 +329,7 @@ impl Stage {
             trace.push(format!("written #{}", token.0));
             self.handle(Input::Written(token), trace);
             for output in then {
-                trace.extend(trace::output(&output));
+                trace.extend(raft_trace::output(&output));
             }
         }
     }
@@ -388,7 +390,7 @@ fn replay(script: &str) -> String {
 }
 
 fn scripts() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("protocol-tests/raft/scenarios");
+    let folder = root().join("protocol-tests/raft/scenarios");
     let mut paths: Vec<PathBuf> = std::fs::read_dir(folder)
         .expect("the scenarios are part of the tree")
         .map(|entry| entry.expect("a readable folder").path())
@@ -400,38 +402,10 @@ fn scripts() -> Vec<PathBuf> {
 
 #[test]
 fn scenario_traces_are_unchanged() {
-    let rewrite = std::env::var_os("GOLDEN").is_some();
     let paths = scripts();
     assert!(!paths.is_empty());
-    let mut changed = Vec::new();
     for path in paths {
         let script = std::fs::read_to_string(&path).expect("a readable scenario");
-        let fresh = replay(&script);
-        if fresh == script {
-            continue;
-        }
-        if rewrite {
-            std::fs::write(&path, fresh).expect("a writable scenario");
-            continue;
-        }
-        let name = path
-            .file_name()
-            .expect("a file")
-            .to_string_lossy()
-            .into_owned();
-        let differs = script
-            .lines()
-            .zip(fresh.lines())
-            .enumerate()
-            .find(|(_, (old, new))| old != new);
-        changed.push(match differs {
-            Some((at, (old, new))) => format!("{name}:{}\n  - {old}\n  + {new}", at + 1),
-            None => format!("{name}: the lengths differ"),
-        });
+        assert_golden(&path, &replay(&script));
     }
-    assert!(
-        changed.is_empty(),
-        "traces changed (GOLDEN=1 rewrites them):\n{}",
-        changed.join("\n")
-    );
 }

@@ -9,14 +9,15 @@ use std::path::Path;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kafka_protocol::protocol::Decodable;
 use kraftd_core::records::VersionedRecord;
+use kraftd_harness::fixture::{Exchange, batches, exchanges, settings_of};
+use kraftd_harness::process::{WAIT_MAX, poll};
+use kraftd_test_support::fixtures;
 use serde_json::{Value, json};
 
 use super::compare::{Bindings, RECORD_RULES, Sent, change_all};
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{Exchange, batches, exchanges, fixtures, settings_of};
-use crate::harness::node::CLUSTER;
-use crate::harness::process::{WAIT_MAX, poll};
-use crate::harness::requests::{heartbeat, registration};
+use crate::setup::controller::Kraftd;
+use crate::setup::node::CLUSTER;
+use crate::setup::requests::{heartbeat, registration};
 
 /// The case that may differ only in the documentation of keys.
 const DOCUMENTED: &str = "topic, one key, documented";

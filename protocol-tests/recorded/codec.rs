@@ -9,8 +9,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, Encodable, Message as _};
 use kraftd_core::records::batch::{Batch, BatchBuilder, Codec};
 use kraftd_core::records::{ControlRecord, VersionedRecord};
-
-use crate::harness::fixture::{Exchange, batches, exchanges, files, fixtures};
+use kraftd_harness::fixture::{Exchange, batches, exchanges, files};
+use kraftd_test_support::fixtures;
 
 /// Decodes every record of a batch and builds the batch again from them.
 fn rebuild(batch: &Batch) -> Batch {

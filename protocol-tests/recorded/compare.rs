@@ -1,24 +1,16 @@
 //! Compares kraftd's responses and records with recorded ones, with the code of the differential
 //! test. Its rules are stricter: only the fields that [`rules`] names may differ.
 
-#[path = "../../compat/differential/bindings.rs"]
-mod bindings;
-#[expect(dead_code, reason = "`compat/` uses the other parts")]
-#[path = "../../compat/differential/requests.rs"]
-mod requests;
-#[path = "../../compat/differential/tree.rs"]
-mod tree;
-
-pub(super) use bindings::Bindings;
-use bindings::Rule::{Epoch, Id, KnownId, Late, Port, Unordered};
-use bindings::Rules;
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey, RequestHeader};
 use kafka_protocol::protocol::Decodable;
-use requests::{Request, decode, decode_response, headers, local};
+pub(super) use kraftd_harness::differential::bindings::Bindings;
+use kraftd_harness::differential::bindings::Rule::{Epoch, Id, KnownId, Late, Port, Unordered};
+use kraftd_harness::differential::bindings::Rules;
+use kraftd_harness::differential::requests::{Request, decode, decode_response, headers, local};
 use serde_json::{Value, json};
 
-use crate::harness::requests::response_body;
+use crate::setup::requests::response_body;
 
 /// The fields of a response that differ in every run, and the lists that Java keeps in hash maps.
 fn rules(api: &str) -> Rules {

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use kraftd_core::image::{Image, ReplayFault};
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::Offset;
-
-use crate::harness::fixture::{RELEASES, files, fixtures, metadata_folders, metadata_records};
+use kraftd_harness::fixture::{files, metadata_folders, metadata_records};
+use kraftd_test_support::fixtures;
+use kraftd_test_support::recording::RELEASES;
 
 type Records = Vec<(Offset, VersionedRecord)>;
 

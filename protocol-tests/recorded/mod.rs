@@ -3,6 +3,7 @@
 mod answers;
 mod codec;
 mod compare;
+mod coverage;
 mod image;
 mod records;
 mod storage_tool;

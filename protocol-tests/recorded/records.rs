@@ -7,9 +7,9 @@ use kraftd_core::image::Image;
 use kraftd_core::records::{FeatureLevelRecord, Record, VersionedRecord};
 use kraftd_core::types::features::MetadataVersion;
 use kraftd_core::types::{Offset, SplitMix};
+use kraftd_harness::fixture::lines;
+use kraftd_test_support::hex;
 use serde_json::Value;
-
-use crate::harness::fixture::{lines, unhex};
 
 /// A record written by Java.
 struct Instance {
@@ -24,7 +24,7 @@ fn instances() -> Vec<Instance> {
         name: line[0].clone(),
         version: line[1].parse().unwrap(),
         json: line[2].clone(),
-        bytes: unhex(&line[3]),
+        bytes: hex(&line[3]),
     };
     lines("records/instances.tsv")
         .into_iter()
@@ -249,7 +249,7 @@ fn snapshots_at_older_levels_match_java() {
     let mut java: BTreeMap<i16, (BTreeSet<String>, Vec<String>)> = BTreeMap::new();
     for line in lines("records/levels.tsv") {
         if line[0] == "image" {
-            let record = VersionedRecord::decode(&unhex(&line[3])).unwrap();
+            let record = VersionedRecord::decode(&hex(&line[3])).unwrap();
             given.replay(&record.record, Offset(1)).unwrap();
             continue;
         }

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::harness::fixture::{files, fixtures};
-use crate::harness::process::Ended;
-use crate::harness::program::output;
+use kraftd_harness::fixture::files;
+use kraftd_harness::process::Ended;
+use kraftd_test_support::fixtures;
+
+use crate::setup::program::output;
 
 /// Parts of Java's lines for which kraftd prints another message: wrong usage, and errors in the
 /// configuration.

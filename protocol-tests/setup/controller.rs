@@ -12,9 +12,9 @@ use kafka_protocol::messages::{
     RequestHeader,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
+use kraftd_harness::process::Server;
 
 use super::node::{CLUSTER, Node};
-use super::process::Server;
 use super::program::{kraftd, serve};
 use super::requests::{call, exchange, response_body};
 

@@ -1,13 +1,7 @@
-//! What the tests share: fixtures and processes.
+//! Formats, starts and calls the binary of this build. What other test programs need too is in
+//! `kraftd_harness`.
 
 pub(crate) mod controller;
-pub(crate) mod fixture;
 pub(crate) mod node;
-pub(crate) mod ports;
-#[expect(dead_code, reason = "`compat/` uses the other parts")]
-pub(crate) mod process;
 pub(crate) mod program;
-pub(crate) mod proxy;
 pub(crate) mod requests;
-pub(crate) mod terminal;
-pub(crate) mod timeout;

@@ -4,11 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use kraftd_harness::fixture::{LOG, copy};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::Ended;
+use kraftd_test_support::fixtures;
 use tempfile::TempDir;
 
-use super::fixture::{LOG, copy, fixtures};
-use super::ports::free_port;
-use super::process::Ended;
 use super::program::{kraftd, output, serve};
 
 pub(crate) const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";

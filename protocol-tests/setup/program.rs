@@ -7,9 +7,8 @@ use std::process::Command;
 use std::sync::Once;
 use std::time::Duration;
 
+use kraftd_harness::process::{Ended, Server, run};
 use tokio::signal::unix::SignalKind;
-
-use super::process::{Ended, Server, run};
 
 pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_kraftd");
 
@@ -66,38 +65,6 @@ pub(crate) fn run_in(dir: impl AsRef<Path>, code: i32, words: &str) -> String {
 /// Starts a server that runs for at most [`LIMIT`].
 pub(crate) fn serve(command: &mut Command) -> Server {
     Server::start("kraftd", command).limited_to(LIMIT)
-}
-
-impl Ended {
-    /// Checks the exit code and a part of stderr.
-    #[track_caller]
-    pub(crate) fn assert(&self, code: i32, text: &str) -> &Self {
-        let is_expected = self.code == Some(code) && self.err.contains(text);
-        assert!(is_expected, "expected {code} and {text:?}: {self:?}");
-        self
-    }
-}
-
-impl Server {
-    /// Waits for a successful end, and returns the log since the last awaited line.
-    #[track_caller]
-    pub(crate) fn finish(mut self) -> String {
-        let log = self.output.rest();
-        assert!(self.until_ends().success());
-        log
-    }
-
-    /// Sends SIGTERM, and continues like [`Self::finish`].
-    #[track_caller]
-    pub(crate) fn stop_with_log(self) -> String {
-        self.signal(rustix::process::Signal::TERM);
-        self.finish()
-    }
-
-    /// The content of `/proc/PID/status`.
-    pub(crate) fn status(&self) -> String {
-        fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("it runs")
-    }
 }
 
 /// Restores the default action of signals that this process was started to ignore, as by `nohup`,

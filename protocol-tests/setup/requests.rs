@@ -13,11 +13,11 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
 use kraftd_core::types::features::supported_features;
 use kraftd_core::types::ids::METADATA_TOPIC_ID;
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::WAIT_MAX;
 use uuid::Uuid;
 
 use super::node::CLUSTER;
-use super::ports::free_port;
-use super::process::WAIT_MAX;
 
 /// The controller sends queries to the listeners of brokers, so no other server may have this port.
 static CLOSED_PORT: LazyLock<u16> = LazyLock::new(free_port);

@@ -3,8 +3,7 @@
 use kraftd_core::disk::{Command, Completion};
 use kraftd_core::node::{Answer, Effect, Event, PeerAnswer, Request};
 use kraftd_core::raft::{Input, Output, PeerResponse, Response};
-
-use crate::shared::trace;
+use kraftd_harness::raft_trace;
 
 /// Longer lines are cut.
 const WIDTH: usize = 700;
@@ -30,7 +29,7 @@ pub(crate) fn event(event: &Event) -> String {
             | Request::ObserverFetch { listener, request }
             | Request::VoterChange {
                 listener, request, ..
-            } => trace::input(&Input::Request {
+            } => raft_trace::input(&Input::Request {
                 ticket: *ticket,
                 listener,
                 request,
@@ -42,7 +41,7 @@ pub(crate) fn event(event: &Event) -> String {
             outcome: Ok(PeerAnswer::Raft(response)),
         } => {
             let (call, outcome) = (*call, Ok(PeerResponse::Response(response.clone())));
-            trace::input(&Input::Answered { call, outcome }) + &bytes_of(response)
+            raft_trace::input(&Input::Answered { call, outcome }) + &bytes_of(response)
         }
         Event::Disk(Completion::Read { token, batches }) => {
             format!("read #{}, {} bytes", token.0, batches.len())
@@ -54,7 +53,7 @@ pub(crate) fn event(event: &Event) -> String {
 }
 
 pub(crate) fn effect(effect: &Effect) -> String {
-    let output = |output| trace::output(&output).join(" ");
+    let output = |output| raft_trace::output(&output).join(" ");
     match effect {
         Effect::Reply { ticket, answer } => match answer.clone() {
             Answer::Raft(response) => {

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use kraftd_core::disk::Recovered;
 use kraftd_core::raft::{ControlRecord, Loss, QuorumState, VoterNode};
 use kraftd_core::types::{Offset, OffsetAndEpoch, Token};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::StorageFault;
 use kraftd_storage::directory::{self, DirectoryOptions, OpenedDirectories, PARTITION_DIR};
 use kraftd_storage::store::Store;
 
 use crate::invariants::log_matching;
 use crate::journal::Journal;
-use crate::shared::memory::Memory;
 
 /// The log directory.
 pub(crate) const ROOT: &str = "/data";

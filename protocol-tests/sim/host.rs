@@ -7,6 +7,7 @@ use kraftd_core::raft::{
     ControlRecord, Loss, Peer, PeerName, Raft, RaftConfig, RecoveryOptions, VoterNode,
 };
 use kraftd_core::types::{NodeId, Offset, ReplicaKey, Uuid};
+use kraftd_harness::memory_fs::{self, Memory};
 use kraftd_storage::directory::DirectoryOptions;
 use kraftd_storage::{MetaProperties, RepairOptions};
 
@@ -14,7 +15,6 @@ use crate::cluster::CLUSTER;
 use crate::config::{Config, Setup};
 use crate::disk::{Disk, ROOT};
 use crate::process::Process;
-use crate::shared::memory::{self, Memory};
 
 pub(crate) const LISTENER: &str = "CONTROLLER";
 pub(crate) const PORT: u16 = 9_093;
@@ -188,7 +188,7 @@ pub(crate) fn format(disk: &Memory, key: ReplicaKey, config: &Config) {
         false => Vec::new(),
     };
     let bootstrap = config.cluster.bootstrap();
-    memory::format(disk, Path::new(ROOT), CLUSTER, key, &control, &bootstrap);
+    memory_fs::format(disk, Path::new(ROOT), CLUSTER, key, &control, &bootstrap);
 }
 
 /// The initial voters.

@@ -54,7 +54,6 @@ mod payloads;
 mod process;
 mod proofs;
 mod scenarios;
-mod shared;
 mod studies;
 mod world;
 
@@ -62,8 +61,6 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime};
 
 use campaign::{Case, Score, campaign};
-// `requests` finds these in the root of both crates.
-use kraftd_core::{controller, image, types};
 use scenarios::Scenario;
 
 #[global_allocator]

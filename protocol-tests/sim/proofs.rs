@@ -8,10 +8,10 @@ use kraftd_core::types::holes::find_veto;
 use kraftd_core::types::log_end::LogEnd;
 use kraftd_core::types::log_end::Questions;
 use kraftd_core::types::proof::{Open, is_more_complete};
+use kraftd_harness::true_log::TrueLog;
 
 use crate::brokers::replica::{Message, Replica};
 use crate::invariants::{Counts, elections_keep_messages, overrulings_proven};
-use crate::shared::true_log::TrueLog;
 
 const HISTORIES: usize = 3_000;
 const VETOED: &str = "hole vetoes a proof";

@@ -10,7 +10,9 @@ use super::code::{Source, regex, without_groups};
 use super::finding::Finding;
 
 /// The folders of the crates.
-const ROOTS: [&str; 14] = [
+const ROOTS: [&str; 16] = [
+    "protocol-tests/harness/",
+    "protocol-tests/support/",
     "protocol-tests/tasks/",
     "protocol-tests/fuzz/",
     "protocol-tests/sim/",
@@ -30,7 +32,6 @@ const ROOTS: [&str; 14] = [
 const ALIASES_MAX: usize = 8;
 
 static USE: LazyLock<Regex> = LazyLock::new(|| regex(r"(?m)^(pub\S* )?use ([^;]+);"));
-static SHARED: LazyLock<Regex> = LazyLock::new(|| regex(r"#\[path = .*\]\nmod (\w+);"));
 static VISIBILITY: LazyLock<Regex> = LazyLock::new(|| regex(r"pub\(in [a-z_:]+\)"));
 static PATH: LazyLock<Regex> = LazyLock::new(|| regex("[a-z_]+(?:::[a-zA-Z0-9_]+)+"));
 
@@ -111,11 +112,6 @@ impl<'a> Graph<'a> {
                 imports.extend(found.get(1).is_none().then(|| item.clone()));
                 self.aliases.insert(alias, item);
             }
-        }
-        // Such a module is a file of another crate, not an item of this file.
-        for found in SHARED.captures_iter(&text) {
-            self.aliases
-                .insert(absolute(&module, &found[1]), Name::new());
         }
         let rest = USE.replace_all(&text, "");
         imports.extend(

@@ -15,11 +15,13 @@ mod samples;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use finding::Finding;
+use kraftd_test_support::root;
+
+use self::finding::Finding;
 
 /// Folders with downloaded or generated files.
 const SKIPPED: [&str; 6] = [
@@ -30,11 +32,6 @@ const SKIPPED: [&str; 6] = [
     "compat/java/target",
     "compat/kafka-suite/target",
 ];
-
-/// The root of the package.
-pub(crate) fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-}
 
 /// Every file of the tree, as (path below the root with `/`, bytes).
 pub(crate) fn tree() -> Vec<(String, Vec<u8>)> {

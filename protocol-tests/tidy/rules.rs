@@ -231,7 +231,6 @@ fn contains_word(text: &str, word: &str) -> bool {
 
 /// Tests run always, and follow one convention for their place.
 pub(crate) fn tests(source: &Source) -> Vec<Finding> {
-    static OWN_PATH: LazyLock<Regex> = LazyLock::new(|| regex(r#"^#\[path = "[^/]*"\]"#));
     let folder = source
         .path
         .strip_prefix("compat/")
@@ -242,7 +241,7 @@ pub(crate) fn tests(source: &Source) -> Vec<Finding> {
         let advice = match text.trim() {
             "#[test]" if has_groups => "name the system test's group, as in `#[runs::in_ci]`",
             it if it.starts_with("#[ignore") => "make the test fast and reliable, or delete it",
-            it if OWN_PATH.is_match(it) => "`#[path]` is for a harness of two test programs",
+            it if it.starts_with("#[path") => "move a shared file to `protocol-tests/harness`",
             _ => continue,
         };
         found.push(finding(source, line, advice.to_owned()));

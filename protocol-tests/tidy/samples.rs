@@ -44,7 +44,7 @@ wall_clock src/core/raft/leader/progress.rs | let time = now.wall_at(last_fetch)
 wall_clock src/security/transport/oauth/a.rs | let now = wall_clock(); |
 tests compat/a.rs | #[ignore = "slow"] | 1: make the test
 tests compat/files/a.rs | #[test] | 1: name the system test's group
-tests src/a.rs | #[path = "b.rs"]\n#[path = "../compat/b.rs"] | 1: `#[path]` is for
+tests src/a.rs | #[path = "../compat/b.rs"] | 1: move a shared file
 tests src/core/raft/vote_tests.rs | | 1: tests belong
 tests src/core/raft/tests/vote.rs | |
 log_fields src/a.rs | warn!(\n a = f(b),\n peer = ?peer, "x"); | 1: `?field`

@@ -12,14 +12,15 @@ use foldhash::quality::FixedState;
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 use kraftd_core::records::RegisterBrokerRecord;
 use kraftd_core::types::{Offset, OffsetAndEpoch};
+use kraftd_harness::mock_broker;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::in_background;
 use crate::link::{Connection, Link, Quorum, check};
 use crate::log::{Download, Fetched, Progress, end_of, fetch};
-use crate::{in_background, mock_messages};
 
 /// Kafka's default.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
@@ -60,7 +61,7 @@ impl Broker {
         Ok(Self {
             id,
             quorum: quorum.clone(),
-            registration: mock_messages::registration(cluster_id, id, port)
+            registration: mock_broker::registration(cluster_id, id, port)
                 .with_rack(old.rack.map(Into::into))
                 .with_log_dirs(old.log_dirs),
             fetches: Link::new(quorum),
@@ -202,7 +203,7 @@ async fn serve(id: i32, mut stream: TcpStream, asked: AskedReplicas) -> Result<(
             break;
         }
 
-        let response = mock_messages::respond(id, request.into(), |topic, index| {
+        let response = mock_broker::respond(id, request.into(), |topic, index| {
             let hash = FixedState::default().hash_one((topic, index));
             asked.borrow_mut().insert(hash);
         })?;

@@ -13,6 +13,7 @@ use kafka_protocol::messages::{FetchRequest, FetchSnapshotRequest};
 use kraftd_core::records::Record;
 use kraftd_core::records::batch::Batch;
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, Uuid};
+use kraftd_harness::mock_broker::compact_length;
 use tokio::sync::watch;
 
 use crate::in_background;
@@ -175,7 +176,7 @@ impl Part {
         Ok(Some(Self {
             snapshot_bytes: head.get_i64(),
             position: head.get_i64(),
-            bytes: crate::mock_messages::compact_length(&head).value as i64,
+            bytes: compact_length(&head).value as i64,
         }))
     }
 }

@@ -24,8 +24,6 @@
 mod broker;
 mod link;
 mod log;
-#[path = "../../brokers/log_ends/mock_messages.rs"]
-mod mock_messages;
 mod stored;
 
 use std::path::Path;

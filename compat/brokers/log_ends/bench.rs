@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kraftd_harness::mock_broker::CUT_EVERY;
 
 use super::client::{TIMEOUT, query, until_led};
 use super::metrics::{ACTIVE, OFFLINE, metric, number, until_metric};
 use super::mock::{Mock, connect_patiently};
-use super::mock_messages::CUT_EVERY;
 use super::pair::{self, A, B, present, produce};
 use crate::brokers::segments;
 use crate::harness::{

@@ -8,10 +8,10 @@ use std::{fs, thread};
 use kraftd_core::types::Uuid;
 use kraftd_core::types::cleanup::Cleanup;
 use kraftd_core::types::log_end::{LogEnds, NoLogEnd, QueriedPartition, Questions};
+use kraftd_harness::true_log::{Entry, TrueLog};
 
 use super::client::{TIMEOUT, query, until_led};
 use super::pair::{self, A, B, folder};
-use super::true_log::{Entry, TrueLog};
 use crate::brokers::segments;
 use crate::harness::{Cluster, OLDEST, phrase, read_frame, release, rows, until};
 

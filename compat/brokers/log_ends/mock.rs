@@ -9,9 +9,9 @@ use std::thread;
 use std::time::Duration;
 
 use kafka_protocol::messages::BrokerHeartbeatRequest;
+use kraftd_harness::mock_broker::{registration, respond};
 
 use super::client::TIMEOUT;
-use super::mock_messages::{registration, respond};
 use crate::harness::{CLUSTER_ID, call, connect, hold, now, read_frame, until};
 
 /// One process of a broker. Its heartbeats end when the test drops it.

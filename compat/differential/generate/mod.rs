@@ -22,14 +22,15 @@ use kraftd_core::image::Image;
 use kraftd_core::records::Record;
 use kraftd_core::types::Offset;
 use kraftd_core::types::features::{KRAFT_VERSION, METADATA_VERSION, supported_features};
-use random::Random;
+use kraftd_harness::differential::requests::Request;
+use kraftd_test_support::hex;
 use serde_json::Value;
-pub(crate) use topics::ids;
 use uuid::Uuid;
 
-use super::requests::Request;
 use super::side::Logged;
-use super::step::{Principal, Step, bytes_of};
+use super::step::{Principal, Step};
+use random::Random;
+pub(crate) use topics::ids;
 
 /// Creates a request.
 type CreateRequest = fn(&mut Generator) -> Request;
@@ -201,7 +202,7 @@ impl Generator {
         if let Some(hmac) = found(response, "hmac").and_then(Value::as_str)
             && !hmac.is_empty()
         {
-            self.hmacs.push(bytes_of(hmac));
+            self.hmacs.push(hex(hmac).into());
         }
         if has_random_placement(step) {
             self.delete_randomly_placed(records);

@@ -1,7 +1,6 @@
 //! The CPU time and the memory of each command and route of the real program, for each shape of
 //! cluster at its usual size and at ten times that size.
 
-mod rows;
 mod shapes;
 mod site;
 
@@ -10,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use kraftd_harness::growth::rows;
 
 use self::shapes::{Place, SHAPES};
 use self::site::{Cost, Site};

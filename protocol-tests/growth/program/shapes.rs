@@ -17,10 +17,9 @@ use kraftd_core::records::{
 };
 use kraftd_core::types::features::MetadataVersion;
 use kraftd_core::types::{Epoch, NodeId, Offset, OffsetAndEpoch, SplitMix, Timestamp, Uuid};
+use kraftd_harness::growth::cluster::{self, FIRST_BROKER, config, user};
 use kraftd_storage::snapshot::{self, SnapshotFile, SnapshotWriter};
 use kraftd_storage::{directory, listing};
-
-use crate::cluster::{self, FIRST_BROKER, config, user};
 
 /// The brokers and the partitions that each cluster begins with.
 pub(super) const BROKERS: i32 = 30;

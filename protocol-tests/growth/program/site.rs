@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use kraftd::inspection::source::past::Start;
+use kraftd_harness::growth::quorum::CLUSTER;
 use tempfile::TempDir;
 use wait4::{ResUse, Wait4 as _};
 
 use super::shapes::{BROKERS, PARTITIONS, TOPIC};
-use crate::quorum::CLUSTER;
 
 /// A stream of events has no end, so its row ends after this silence.
 const STREAM_SILENCE: Duration = Duration::from_millis(100);

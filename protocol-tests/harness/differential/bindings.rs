@@ -1,6 +1,5 @@
 //! Values that differ between two clusters are paired when they first appear: Java's id with
 //! kraftd's. From then on they are treated as equal, in responses, records and texts.
-//! `protocol-tests/recorded/` uses this file too, with its own [`Rules`].
 
 use std::collections::BTreeMap;
 
@@ -13,8 +12,7 @@ const CLOCKS_APART_MS: i64 = 60_000;
 
 /// How a field is compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(dead_code, reason = "each test program uses some of the rules")]
-pub(crate) enum Rule {
+pub enum Rule {
     /// A random id, paired when it first appears.
     Id,
     /// An id that is equal unless it was paired before.
@@ -37,7 +35,7 @@ pub(crate) enum Rule {
 }
 
 /// Each rule with the names of its fields; `*` stands for all others.
-pub(crate) type Rules = &'static [(Rule, &'static str)];
+pub type Rules = &'static [(Rule, &'static str)];
 
 /// The rules for two clusters that run at the same time.
 const LIVE: Rules = &[
@@ -84,7 +82,7 @@ impl<T: Ord + Clone> Pairs<T> {
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct Bindings {
+pub struct Bindings {
     /// By name of the field.
     rules: BTreeMap<&'static str, Rule>,
     ids: Pairs<String>,
@@ -111,7 +109,7 @@ impl Default for Bindings {
 
 impl Bindings {
     /// Replaces the rules and keeps the pairs.
-    pub(crate) fn use_rules(&mut self, rules: Rules) {
+    pub fn use_rules(&mut self, rules: Rules) {
         let rules = rules.iter();
         let rules = rules.flat_map(|(rule, keys)| keys.split(' ').map(|key| (key, *rule)));
         self.rules = rules.collect();
@@ -123,12 +121,12 @@ impl Bindings {
     }
 
     /// Pairs a path, a port or a directory id.
-    pub(crate) fn place(&mut self, java: String, kraftd: String) {
+    pub fn place(&mut self, java: String, kraftd: String) {
         self.places.push((kraftd, java));
     }
 
     /// kraftd's id for Java's; the same if not paired.
-    pub(crate) fn id(&self, java: Uuid) -> Uuid {
+    pub fn id(&self, java: Uuid) -> Uuid {
         let bound = self.ids.kraftd_by_java.get(&base64url(java));
         bound.map_or(java, |text| {
             kraftd_core::types::ids::parse_base64url(text).expect("topics are bound by their uuids")
@@ -136,18 +134,18 @@ impl Bindings {
     }
 
     /// kraftd's bytes for Java's, both as hexadecimal digits; the same if not paired.
-    pub(crate) fn bytes<'a>(&'a self, java: &'a str) -> &'a str {
+    pub fn bytes<'a>(&'a self, java: &'a str) -> &'a str {
         self.ids.kraftd_by_java.get(java).map_or(java, |it| it)
     }
 
     /// kraftd's epoch of a broker for Java's; the same if not paired.
-    pub(crate) fn epoch(&self, java: i64) -> i64 {
+    pub fn epoch(&self, java: i64) -> i64 {
         let bound = self.epochs.kraftd_by_java.get(&java);
         bound.copied().unwrap_or(java)
     }
 
     /// The differences, as `path: Java's value, kraftd's value`.
-    pub(crate) fn differences(&mut self, java: &Value, kraftd: &Value) -> Vec<String> {
+    pub fn differences(&mut self, java: &Value, kraftd: &Value) -> Vec<String> {
         let mut found = Vec::new();
         self.compare("", "", java, kraftd, &mut found);
         found
@@ -244,7 +242,7 @@ impl Bindings {
     }
 
     /// A text of kraftd with Java's values.
-    fn text(&self, kraftd: &str) -> String {
+    pub fn text(&self, kraftd: &str) -> String {
         let mut text = kraftd.to_owned();
         for (kraftd, java) in &self.places {
             text = text.replace(kraftd, java);
@@ -281,7 +279,7 @@ impl Bindings {
     }
 
     /// The value as text with Java's values, without unpaired ones.
-    pub(crate) fn sort_key(&self, value: &Value) -> String {
+    pub fn sort_key(&self, value: &Value) -> String {
         self.plain("", value).to_string()
     }
 
@@ -334,58 +332,5 @@ fn canonical(text: &str) -> String {
     match Uuid::parse_str(text) {
         Ok(id) if text.contains('-') => base64url(id),
         _ => text.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[runs::in_ci]
-    fn ids_paired_when_first_seen() {
-        let mut bindings = Bindings::default();
-        let (a, b) = (Uuid::from_u128(0xA), Uuid::from_u128(0xB));
-        let response = |id: Uuid| json!({"name": "t", "topic_id": id.to_string()});
-        assert!(bindings.differences(&response(a), &response(b)).is_empty());
-        assert_eq!(bindings.id(a), b);
-        // In records and texts, ids have another form.
-        let record = |id| json!({"topicId": base64url(id)});
-        assert!(bindings.differences(&record(a), &record(b)).is_empty());
-        assert_eq!(bindings.differences(&record(a), &record(a)).len(), 1);
-        assert_eq!(bindings.differences(&record(b), &record(b)).len(), 1);
-        let text = |id| json!({"error_message": format!("no topic {}", base64url(id))});
-        assert!(bindings.differences(&text(a), &text(b)).is_empty());
-    }
-
-    #[runs::in_ci]
-    fn epochs_paired_and_replaced_in_texts() {
-        let mut bindings = Bindings::default();
-        let response = |epoch| json!({"broker_epoch": epoch});
-        assert!(bindings.differences(&response(8), &response(9)).is_empty());
-        assert_eq!(bindings.differences(&response(8), &response(10)).len(), 1);
-        assert_eq!(bindings.differences(&response(-1), &response(9)).len(), 1);
-        let text = |epoch: i64| json!({"error_message": format!("epoch {epoch}.")});
-        assert!(bindings.differences(&text(8), &text(9)).is_empty());
-        assert_eq!(bindings.differences(&text(8), &text(7)).len(), 1);
-        let id = json!({"error_message": "directory a08b"});
-        assert!(bindings.differences(&id, &id).is_empty());
-        assert_eq!(bindings.text("directory a9b-9_9"), "directory a9b-9_9");
-    }
-
-    #[runs::in_ci]
-    fn order_ignored_only_for_lists_of_structures() {
-        let mut bindings = Bindings::default();
-        let (java, kraftd) = (
-            json!([{"n": 1}, {"n": 2, "a": [1, 2]}]),
-            json!([{"n": 2, "a": [1, 2]}, {"n": 1}]),
-        );
-        assert!(bindings.differences(&java, &kraftd).is_empty());
-        let other = json!([{"n": 1}, {"n": 2, "a": [2, 1]}]);
-        assert_eq!(bindings.differences(&java, &other).len(), 2);
-        assert_eq!(bindings.differences(&java, &json!([{"n": 1}])).len(), 1);
-        bindings.use_rules(&[]);
-        assert!(!bindings.differences(&java, &kraftd).is_empty());
     }
 }

@@ -1,16 +1,16 @@
 //! Every request of the run: its API key, its versions, and its encoding and that of the response.
-//! `protocol-tests/recorded/` uses this file too.
 
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey};
 use kafka_protocol::protocol::{Decodable, Encodable};
+use kraftd_test_support::hex;
 use serde_json::Value;
 
 use super::bindings::Bindings;
 use super::tree;
 
 /// Decodes a whole body.
-pub(crate) fn decode<M: Decodable + std::fmt::Debug>(
+pub fn decode<M: Decodable + std::fmt::Debug>(
     mut body: Bytes,
     version: i16,
 ) -> Result<Value, String> {
@@ -25,34 +25,34 @@ macro_rules! requests {
     ($( $key:literal $name:ident $min:literal-$max:literal $request:ty => $response:ty; )*) => {
         /// One request.
         #[derive(Debug, Clone, PartialEq)]
-        pub(crate) enum Request {
+        pub enum Request {
             $( $name($request), )*
         }
 
         impl Request {
             /// The API key.
-            pub(crate) const fn key(&self) -> i16 {
+            pub const fn key(&self) -> i16 {
                 match self {
                     $( Self::$name(_) => $key, )*
                 }
             }
 
             /// The API's name.
-            pub(crate) const fn name(&self) -> &'static str {
+            pub const fn name(&self) -> &'static str {
                 match self {
                     $( Self::$name(_) => stringify!($name), )*
                 }
             }
 
             /// The lowest and the highest version.
-            pub(crate) const fn versions(&self) -> (i16, i16) {
+            pub const fn versions(&self) -> (i16, i16) {
                 match self {
                     $( Self::$name(_) => ($min, $max), )*
                 }
             }
 
             /// Encodes the body; fails if the version lacks one of the fields.
-            pub(crate) fn encode(&self, out: &mut BytesMut, version: i16) -> Result<(), String> {
+            pub fn encode(&self, out: &mut BytesMut, version: i16) -> Result<(), String> {
                 let encoded = match self {
                     $( Self::$name(request) => request.encode(out, version), )*
                 };
@@ -61,7 +61,7 @@ macro_rules! requests {
         }
 
         /// Decodes the body of a response of the API with this name.
-        pub(crate) fn decode_response(
+        pub fn decode_response(
             api: &str,
             body: Bytes,
             version: i16,
@@ -134,7 +134,7 @@ requests! {
 }
 
 /// The header versions of a request and its response.
-pub(crate) fn headers(key: i16, version: i16) -> (i16, i16) {
+pub fn headers(key: i16, version: i16) -> (i16, i16) {
     let Ok(api) = ApiKey::try_from(key) else {
         // An invalid envelope can have a key that Kafka lacks.
         return (2, 1);
@@ -146,11 +146,11 @@ pub(crate) fn headers(key: i16, version: i16) -> (i16, i16) {
 }
 
 /// The request with kraftd's ids and epochs.
-pub(crate) fn local(request: &Request, bindings: &Bindings) -> Request {
+pub fn local(request: &Request, bindings: &Bindings) -> Request {
     let mut request = request.clone();
     let hmac = |hmac: &Bytes| {
         let java: String = hmac.iter().map(|byte| format!("{byte:02x}")).collect();
-        bytes_of(bindings.bytes(&java))
+        Bytes::from(hex(bindings.bytes(&java)))
     };
     match &mut request {
         Request::DeleteTopics(it) => {
@@ -187,14 +187,4 @@ pub(crate) fn local(request: &Request, bindings: &Bindings) -> Request {
         _ => {}
     }
     request
-}
-
-/// Decodes hexadecimal digits.
-pub(crate) fn bytes_of(digits: &str) -> Bytes {
-    let digits: Vec<_> = digits.chars().filter_map(|c| c.to_digit(16)).collect();
-    let bytes = digits.chunks(2).map(|pair| {
-        let byte = pair.iter().fold(0, |byte, digit| byte * 16 + digit);
-        u8::try_from(byte).expect("two digits")
-    });
-    bytes.collect()
 }

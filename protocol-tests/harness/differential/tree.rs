@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 const UNKNOWN: [&str; 2] = ["unknown_tagged_fields", "unknown_tags"];
 
 /// Parses the debug text of a message.
-pub(crate) fn of(message: &impl Debug) -> Result<Value, String> {
+pub fn of(message: &impl Debug) -> Result<Value, String> {
     let text = format!("{message:?}");
     let mut reader = Reader {
         chars: text.chars().peekable(),
@@ -148,44 +148,4 @@ impl Reader<'_> {
     fn code(&self, digits: &str) -> Option<char> {
         char::from_u32(u32::from_str_radix(digits, 16).ok()?)
     }
-}
-
-#[runs::in_ci]
-fn debug_text_of_all_kinds_parsed() {
-    use bytes::Bytes;
-    #[derive(Debug)]
-    #[expect(dead_code, reason = "read through Debug")]
-    struct Inner(Option<i32>, &'static str);
-    #[derive(Debug)]
-    #[expect(dead_code, reason = "read through Debug")]
-    struct Outer {
-        id: uuid::Uuid,
-        rate: f64,
-        none: Option<i32>,
-        empty: Vec<i32>,
-        inner: Vec<Inner>,
-        bytes: Bytes,
-        unknown_tagged_fields: std::collections::BTreeMap<i32, Bytes>,
-        last: bool,
-    }
-    let outer = Outer {
-        id: uuid::Uuid::from_u128(7),
-        rate: -1.5,
-        none: None,
-        empty: Vec::new(),
-        inner: vec![Inner(Some(-1), "a \"b\", \\ \u{1}é")],
-        bytes: Bytes::from_static(&[0, 255, b'a', b'"']),
-        unknown_tagged_fields: std::collections::BTreeMap::new(),
-        last: true,
-    };
-    let expected = json!({
-        "id": "00000000-0000-0000-0000-000000000007",
-        "rate": -1.5,
-        "none": null,
-        "empty": [],
-        "inner": [[-1, "a \"b\", \\ \u{1}é"]],
-        "bytes": "00ff6122",
-        "last": true,
-    });
-    assert_eq!(of(&outer).expect("valid debug text"), expected);
 }

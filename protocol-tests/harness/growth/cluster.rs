@@ -7,45 +7,45 @@ use kraftd_core::records::{
 };
 use kraftd_core::types::{Offset, SplitMix, Timestamp, Uuid, features};
 
-pub(crate) const FIRST_BROKER: i32 = 101;
-pub(crate) const PARTITIONS: i32 = 3;
+pub const FIRST_BROKER: i32 = 101;
+pub const PARTITIONS: i32 = 3;
 /// The sender of all requests. ACLs give it its rights, so that each request reads them.
-pub(crate) const ADMIN: &str = "ANONYMOUS";
+pub const ADMIN: &str = "ANONYMOUS";
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sizes {
+pub struct Sizes {
     /// Each has a setting of its own.
-    pub(crate) topics: i32,
+    pub topics: i32,
     /// Most are about one topic. One in twenty is about all topics, and as many about a prefix.
-    pub(crate) acls: i32,
+    pub acls: i32,
     /// Each has a SCRAM credential and a delegation token.
-    pub(crate) users: i32,
-    pub(crate) quotas: i32,
+    pub users: i32,
+    pub quotas: i32,
     /// In three racks.
-    pub(crate) brokers: i32,
+    pub brokers: i32,
     /// Those of one further topic.
-    pub(crate) partitions: i32,
+    pub partitions: i32,
     /// Those of groups.
-    pub(crate) configs: i32,
+    pub configs: i32,
     /// All are in one further topic.
-    pub(crate) reassignments: i32,
+    pub reassignments: i32,
 }
 
-pub(crate) fn topic(number: i32) -> String {
+pub fn topic(number: i32) -> String {
     format!("service-{}.events-{number}", number % 97)
 }
 
-pub(crate) fn user(number: i32) -> String {
+pub fn user(number: i32) -> String {
     format!("app-{number}")
 }
 
-pub(crate) fn directories(broker: i32) -> Vec<Uuid> {
+pub fn directories(broker: i32) -> Vec<Uuid> {
     let id = |disk| Uuid::from_u64_pair(disk, broker.unsigned_abs().into());
     vec![id(7), id(8)]
 }
 
 /// Allows the user everything on a topic.
-pub(crate) fn acl(name: &str, user: &str) -> Acl {
+pub fn acl(name: &str, user: &str) -> Acl {
     Acl {
         resource_type: 2,
         resource_name: name.to_owned(),
@@ -57,7 +57,7 @@ pub(crate) fn acl(name: &str, user: &str) -> Acl {
     }
 }
 
-pub(crate) fn config(resource_type: i8, resource: &str, key: &str, value: &str) -> ConfigRecord {
+pub fn config(resource_type: i8, resource: &str, key: &str, value: &str) -> ConfigRecord {
     ConfigRecord {
         resource_type,
         resource_name: resource.to_owned(),
@@ -67,13 +67,13 @@ pub(crate) fn config(resource_type: i8, resource: &str, key: &str, value: &str) 
     }
 }
 
-pub(crate) fn quota(number: i32) -> ClientQuotaRecord {
+pub fn quota(number: i32) -> ClientQuotaRecord {
     let entity = QuotaEntity::from_iter([("user".to_owned(), Some(user(number)))]);
     quota_record(&entity, "controller_mutation_rate", Some(1e6))
 }
 
 /// The epoch of a broker is its id.
-pub(crate) fn broker(id: i32) -> RegisterBrokerRecord {
+pub fn broker(id: i32) -> RegisterBrokerRecord {
     let supported = features::supported_features(false).into_iter();
     let features = supported.map(|(name, min, max)| SupportedFeature {
         name: name.to_owned(),
@@ -102,7 +102,7 @@ pub(crate) fn broker(id: i32) -> RegisterBrokerRecord {
 }
 
 /// A SCRAM credential and a delegation token.
-pub(crate) fn credentials(name: &str, token_id: Uuid) -> [Record; 2] {
+pub fn credentials(name: &str, token_id: Uuid) -> [Record; 2] {
     let scram = UserScramCredentialRecord {
         name: name.to_owned(),
         mechanism: 1,
@@ -129,7 +129,7 @@ struct Builder {
     rng: SplitMix,
 }
 
-pub(crate) fn image(sizes: Sizes) -> Image {
+pub fn image(sizes: Sizes) -> Image {
     let mut builder = Builder {
         image: Image::empty(),
         rng: SplitMix::new(1),

@@ -27,10 +27,10 @@ use kraftd_core::types::{
 
 use super::cluster::{ADMIN, PARTITIONS};
 
-pub(crate) const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
-pub(crate) const LISTENER: &str = "CONTROLLER";
+pub const CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qg";
+pub const LISTENER: &str = "CONTROLLER";
 /// All nodes begin with the image as this snapshot.
-pub(crate) const SNAPSHOT: OffsetAndEpoch = OffsetAndEpoch {
+pub const SNAPSHOT: OffsetAndEpoch = OffsetAndEpoch {
     offset: Offset(1_000),
     epoch: Epoch(1),
 };
@@ -48,12 +48,12 @@ const KEYS: [(&str, &str); 5] = [
 /// The wait for the brokers reads each of them, which would hide any other such scan in a request.
 /// So only the events that start a quorum with [`WITH_THE_WAIT`] include it.
 const WITHOUT_THE_WAIT: (&str, &str) = ("kraftd.broker.propagation.wait.ms", "0");
-pub(crate) const WITH_THE_WAIT: (&str, &str) = ("kraftd.broker.propagation.wait.ms", "25");
+pub const WITH_THE_WAIT: (&str, &str) = ("kraftd.broker.propagation.wait.ms", "25");
 
-pub(crate) struct Quorum {
+pub struct Quorum {
     nodes: Vec<Node>,
     /// Those of node 0.
-    pub(crate) settings: Settings,
+    pub settings: Settings,
     now_ms: u64,
     events: VecDeque<(usize, Event)>,
     /// The open requests of nodes.
@@ -61,13 +61,13 @@ pub(crate) struct Quorum {
     answers: BTreeMap<Ticket, Answer>,
     tickets: u64,
     /// The appends of each node.
-    pub(crate) appends: [Vec<Bytes>; VOTERS],
+    pub appends: [Vec<Bytes>; VOTERS],
     /// The other commands that need a sync.
-    pub(crate) other_syncs: usize,
+    pub other_syncs: usize,
 }
 
 /// The id of a node is its index.
-pub(crate) fn voter(at: usize) -> VoterNode {
+pub fn voter(at: usize) -> VoterNode {
     VoterNode {
         key: ReplicaKey {
             id: NodeId(at as i32),
@@ -82,7 +82,7 @@ pub(crate) fn voter(at: usize) -> VoterNode {
     }
 }
 
-pub(crate) fn context() -> Context {
+pub fn context() -> Context {
     Context {
         principal: Principal {
             name: ADMIN.to_owned(),
@@ -94,7 +94,7 @@ pub(crate) fn context() -> Context {
     }
 }
 
-pub(crate) fn new_topic(name: &str) -> CreateTopicsRequest {
+pub fn new_topic(name: &str) -> CreateTopicsRequest {
     let topic = CreatableTopic::default()
         .with_name(TopicName(name.to_owned().into()))
         .with_num_partitions(PARTITIONS)
@@ -169,7 +169,7 @@ fn node(at: usize, image: &Image, settings: Settings) -> Node {
 
 impl Quorum {
     /// Returns when a node is the active controller. `keys` are further settings.
-    pub(crate) fn start(image: &Image, keys: &[(&str, &str)]) -> Self {
+    pub fn start(image: &Image, keys: &[(&str, &str)]) -> Self {
         let keys = KEYS.iter().chain(&[WITHOUT_THE_WAIT]).chain(keys);
         let keys = keys.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let settings = Settings {
@@ -205,7 +205,7 @@ impl Quorum {
     }
 
     /// The leader resigns, and another node takes over.
-    pub(crate) fn fail_over(&mut self) {
+    pub fn fail_over(&mut self) {
         let (at, now, mut effects) = (self.active().unwrap(), self.now(), Vec::new());
         self.nodes[at].resign(now, &mut effects);
         for effect in effects {
@@ -224,17 +224,17 @@ impl Quorum {
     }
 
     /// The active controller.
-    pub(crate) fn leader(&mut self) -> &mut Node {
+    pub fn leader(&mut self) -> &mut Node {
         let at = self.active().unwrap();
         &mut self.nodes[at]
     }
 
     /// The committed metadata.
-    pub(crate) fn image(&self) -> &Image {
+    pub fn image(&self) -> &Image {
         &self.nodes[self.active().unwrap()].published().image
     }
 
-    pub(crate) const fn now(&self) -> Now {
+    pub const fn now(&self) -> Now {
         Now {
             instant: Instant(self.now_ms),
             wall: Timestamp(1_800_000_000_000 + self.now_ms.cast_signed()),
@@ -242,7 +242,7 @@ impl Quorum {
     }
 
     /// Runs all timers of so many milliseconds.
-    pub(crate) fn pass(&mut self, ms: u64) {
+    pub fn pass(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         loop {
             self.settle();
@@ -348,7 +348,7 @@ impl Quorum {
     }
 
     /// Returns after the answer, when all voters have replayed the records.
-    pub(crate) fn call(&mut self, request: Request) -> Answer {
+    pub fn call(&mut self, request: Request) -> Answer {
         let (ticket, end) = (
             self.submit(self.active().unwrap(), request),
             self.now_ms + 5_000,
@@ -363,7 +363,7 @@ impl Quorum {
         }
     }
 
-    pub(crate) fn request(&mut self, version: i16, request: controller::Request) -> Reply {
+    pub fn request(&mut self, version: i16, request: controller::Request) -> Reply {
         match self.call(of_controller(version, request)) {
             Answer::Controller(reply) => reply.unwrap(),
             other => panic!("{other:?}"),
@@ -371,26 +371,26 @@ impl Quorum {
     }
 
     /// [`Self::ask`] for a request that must write records.
-    pub(crate) fn write(&mut self, version: i16, request: controller::Request) -> Reply {
+    pub fn write(&mut self, version: i16, request: controller::Request) -> Reply {
         let before = self.leader().published().end;
         let reply = self.request(version, request);
         assert!(self.leader().published().end > before, "{reply:?}");
         reply
     }
 
-    pub(crate) fn ask_raft(&mut self, request: raft::Request) -> raft::Response {
+    pub fn ask_raft(&mut self, request: raft::Request) -> raft::Response {
         match self.call(of_raft(request)) {
             Answer::Raft(response) => response,
             other => panic!("{other:?}"),
         }
     }
 
-    pub(crate) fn create(&mut self, name: &str) {
+    pub fn create(&mut self, name: &str) {
         self.write(7, controller::Request::CreateTopics(new_topic(name)));
     }
 
     /// The usual heartbeat of a broker that has all metadata.
-    pub(crate) fn heartbeat(&mut self, broker_id: i32) -> BrokerHeartbeatRequest {
+    pub fn heartbeat(&mut self, broker_id: i32) -> BrokerHeartbeatRequest {
         let published = self.leader().published();
         BrokerHeartbeatRequest::default()
             .with_broker_id(broker_id.into())
@@ -399,7 +399,7 @@ impl Quorum {
     }
 
     /// A broker fetches the last batch.
-    pub(crate) fn fetch(&mut self, broker: i32) {
+    pub fn fetch(&mut self, broker: i32) {
         let raft = self.leader().raft();
         let fetch = raft::FetchRequest {
             cluster_id: Some(CLUSTER.to_owned()),
@@ -421,7 +421,7 @@ impl Quorum {
 }
 
 /// All logs are empty.
-pub(crate) fn answer(query: LogQuery) -> LogAnswer {
+pub fn answer(query: LogQuery) -> LogAnswer {
     let log = LogEnd {
         details: (query.wanted == Wanted::Extents).then(Box::default),
         ..LogEnd::default()

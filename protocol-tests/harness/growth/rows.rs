@@ -4,7 +4,7 @@
 //! down in each cluster.
 
 /// The commands that read no metadata. They run once, on the first cluster.
-pub(crate) const FIXED: &[&str] = &[
+pub const FIXED: &[&str] = &[
     "check-config CONFIG",
     "completions bash",
     "feature-dependencies --feature transaction.version=2",
@@ -20,7 +20,7 @@ pub(crate) const FIXED: &[&str] = &[
 ];
 
 /// The commands on the directory of a stopped node.
-pub(crate) const STOPPED: &[&str] = &[
+pub const STOPPED: &[&str] = &[
     "access DIR --principal User:app-7 --topic TOPIC --operation read",
     "access DIR --principal User:app-7 --topic TOPIC --producer --all",
     "access DIR --topic TOPIC --operation read",
@@ -55,18 +55,17 @@ pub(crate) const STOPPED: &[&str] = &[
 ];
 
 /// The processes that keep running. Each is timed until it has served the status page.
-pub(crate) const SERVERS: &[&str] = &[
+pub const SERVERS: &[&str] = &[
     "container CONFIG --http OTHER_HTTP",
     "observe --source DIR --dir NEW --http OTHER_HTTP --override kraftd.http.anonymous=all",
     "start CONFIG --http OTHER_HTTP",
 ];
 
 /// The same beside the running controller.
-pub(crate) const OBSERVERS: &[&str] =
-    &["observe --bootstrap-controller NODE --dir NEW --http OTHER_HTTP"];
+pub const OBSERVERS: &[&str] = &["observe --bootstrap-controller NODE --dir NEW --http OTHER_HTTP"];
 
 /// The commands on the running controller.
-pub(crate) const RUNNING: &[&str] = &[
+pub const RUNNING: &[&str] = &[
     "backup --bootstrap-controller NODE NEW",
     "can-stop --bootstrap-controller NODE --waves",
     "elect --bootstrap-controller NODE",
@@ -77,12 +76,12 @@ pub(crate) const RUNNING: &[&str] = &[
 ];
 
 /// The commands that replace the directory, in their order.
-pub(crate) const REPAIRS: &[&str] = &[
+pub const REPAIRS: &[&str] = &[
     "recover DIR --to FOLDER",
     "apply FOLDER CONFIG --accept-loss",
 ];
 
-pub(crate) const ROUTES: &[&str] = &[
+pub const ROUTES: &[&str] = &[
     "/livez",
     "/readyz",
     "/metrics",
@@ -121,4 +120,4 @@ pub(crate) const ROUTES: &[&str] = &[
     "/?view=users",
 ];
 
-pub(crate) const ALL: [&[&str]; 7] = [FIXED, STOPPED, SERVERS, OBSERVERS, RUNNING, REPAIRS, ROUTES];
+pub const ALL: [&[&str]; 7] = [FIXED, STOPPED, SERVERS, OBSERVERS, RUNNING, REPAIRS, ROUTES];

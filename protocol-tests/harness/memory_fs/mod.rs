@@ -1,8 +1,6 @@
 //! A file system in memory that loses what was not synced. It promises no more than POSIX: the
 //! sync of a file does not cover its name, and nothing unsynced keeps its order.
 
-#![allow(dead_code, reason = "two test programs use different parts of it")]
-
 mod calls;
 mod inode;
 mod tree;
@@ -24,11 +22,11 @@ use self::tree::Tree;
 
 /// The handle of a machine with one disk and one process. A clone is the same machine.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Memory(Shared);
+pub struct Memory(Shared);
 
 impl Memory {
     /// It has only the directory `/`.
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::default()
     }
 
@@ -38,62 +36,62 @@ impl Memory {
         new
     }
 
-    pub(crate) fn mount(&self) -> MountGuard {
+    pub fn mount(&self) -> MountGuard {
         fs::mount(Arc::new(self.0.clone()))
     }
 
     /// The calls that changed or synced something, so far.
-    pub(crate) fn calls(&self) -> u64 {
+    pub fn calls(&self) -> u64 {
         self.0.lock().calls
     }
 
     /// The syncs among them.
-    pub(crate) fn syncs(&self) -> u64 {
+    pub fn syncs(&self) -> u64 {
         self.0.lock().syncs
     }
 
     /// After so many more calls the process is dead: every call fails. If the first of those is a
     /// write, it may write a part.
-    pub(crate) fn stop_after(&self, calls: u64) {
+    pub fn stop_after(&self, calls: u64) {
         let mut machine = self.0.lock();
         machine.last_call = Some(machine.calls + calls);
     }
 
     /// [`Self::stop_after`], from the rename that follows so many others, also in a later process.
-    pub(crate) fn stop_after_rename(&self, renames: u64, calls: u64) {
+    pub fn stop_after_rename(&self, renames: u64, calls: u64) {
         self.0.lock().last_rename = Some((renames, calls));
     }
 
     /// Whether this process has made that rename.
-    pub(crate) fn has_reached_rename(&self) -> bool {
+    pub fn has_reached_rename(&self) -> bool {
         self.0.lock().has_reached_rename
     }
 
     /// Cancels [`Self::stop_after_rename`], unless the process has made the rename.
-    pub(crate) fn forget_rename(&self) {
+    pub fn forget_rename(&self) {
         self.0.lock().last_rename = None;
     }
 
     /// Whether [`Self::stop_after`] has refused a call.
-    pub(crate) fn is_dead(&self) -> bool {
+    pub fn is_dead(&self) -> bool {
         self.0.lock().is_dead
     }
 
     /// After so many more calls one fails with EIO. A write may write a part. The data of a sync
     /// may stay visible, but never reach the disk.
-    pub(crate) fn fail_call(&self, after: u64) {
+    pub fn fail_call(&self, after: u64) {
         let mut machine = self.0.lock();
         machine.failing_call = Some(machine.calls + after + 1);
     }
 
     /// Writes beyond this fail with ENOSPC, and deletions add to it. `None` is plenty.
-    pub(crate) fn set_free_bytes(&self, bytes: Option<u64>) {
+    pub fn set_free_bytes(&self, bytes: Option<u64>) {
         self.0.lock().tree.free = bytes;
     }
 
     /// The process ended: its faults, locks and handles end too. What it did not sync stays
     /// visible and unsynced.
-    pub(crate) fn revive(&self) {
+    pub fn revive(&self) {
         let mut machine = self.0.lock();
         (machine.last_call, machine.failing_call) = (None, None);
         (machine.is_dead, machine.has_reached_rename) = (false, false);
@@ -103,13 +101,13 @@ impl Memory {
     }
 
     /// [`Self::revive`], and any part of what was not synced is lost. The rest is durable.
-    pub(crate) fn cut_power(&self, rng: &mut SplitMix) {
+    pub fn cut_power(&self, rng: &mut SplitMix) {
         let eighths = [Some(0), Some(8)].get(rng.below(8) as usize).copied();
         self.cut(rng, eighths.flatten());
     }
 
     /// A power cut that loses everything that was not synced.
-    pub(crate) fn lose_unsynced(&self) {
+    pub fn lose_unsynced(&self) {
         self.cut(&mut SplitMix::new(0), Some(0));
     }
 
@@ -119,7 +117,7 @@ impl Memory {
     }
 
     /// An independent machine with the same files, synced or not, without faults and locks.
-    pub(crate) fn fork(&self) -> Self {
+    pub fn fork(&self) -> Self {
         let machine = self.0.lock();
         let fork = Self::with(machine.tree.clone());
         fork.ignore_syncs(machine.ignored);
@@ -128,45 +126,42 @@ impl Memory {
     }
 
     /// Like `cp -a` to another disk: what is visible, durable, with new inodes and birth times.
-    pub(crate) fn copy(&self) -> Self {
+    pub fn copy(&self) -> Self {
         Self::with(self.0.lock().tree.copy())
     }
 
     /// Makes everything unsynced, as if a program had just written it.
-    pub(crate) fn unsync(&self) {
+    pub fn unsync(&self) {
         self.0.lock().tree.unsync();
     }
 
     /// Makes everything durable, as the system does after a while.
-    pub(crate) fn write_back(&self) {
+    pub fn write_back(&self) {
         self.0.lock().tree.cut(&mut SplitMix::new(0), Some(8));
     }
 
-    pub(crate) fn forbid_hard_links(&self) {
+    pub fn forbid_hard_links(&self) {
         self.0.lock().tree.has_hard_links = false;
     }
 
     /// As on NFS.
-    pub(crate) fn forbid_exchanges(&self) {
+    pub fn forbid_exchanges(&self) {
         self.0.lock().tree.can_exchange = false;
     }
 
     /// A hash of what is visible, with the inode numbers.
-    pub(crate) fn digest(&self) -> u64 {
+    pub fn digest(&self) -> u64 {
         self.0.lock().tree.digest()
     }
 
     /// The syncs of this site do nothing, also in forks.
-    pub(crate) fn ignore_syncs(&self, site: Option<SyncCallSite>) {
+    pub fn ignore_syncs(&self, site: Option<SyncCallSite>) {
         self.0.lock().ignored = site;
     }
 
     /// Runs `work`. Returns a fork from before each of its calls, with the site if that is a
     /// sync with work to do.
-    pub(crate) fn record<T>(
-        &self,
-        work: impl FnOnce() -> T,
-    ) -> (T, Vec<(Self, Option<SyncCallSite>)>) {
+    pub fn record<T>(&self, work: impl FnOnce() -> T) -> (T, Vec<(Self, Option<SyncCallSite>)>) {
         self.0.lock().history = Some(Vec::new());
         let result = work();
         let mut machine = self.0.lock();
@@ -179,26 +174,26 @@ impl Memory {
         (result, forks.collect())
     }
 
-    pub(crate) fn create_dir(&self, dir: &Path) {
+    pub fn create_dir(&self, dir: &Path) {
         self.0.create_dir(dir).expect("a working disk");
     }
 
     /// The paths in `dir`, sorted; none if it is missing.
-    pub(crate) fn names(&self, dir: &Path) -> Vec<PathBuf> {
+    pub fn names(&self, dir: &Path) -> Vec<PathBuf> {
         let tree = &self.0.lock().tree;
         let names = tree.find(dir).and_then(|dir| tree.names(dir));
         let names = names.iter().flat_map(|names| names.entries().keys());
         names.map(|name| dir.join(&**name)).collect()
     }
 
-    pub(crate) fn content(&self, path: &Path) -> Option<Vec<u8>> {
+    pub fn content(&self, path: &Path) -> Option<Vec<u8>> {
         let tree = &self.0.lock().tree;
         let content = tree.find(path).and_then(|file| tree.content(file));
         content.ok().map(|content| content.bytes().to_vec())
     }
 
     /// Appends to a file, which may be missing, without a sync.
-    pub(crate) fn append(&self, path: &Path, bytes: &[u8]) {
+    pub fn append(&self, path: &Path, bytes: &[u8]) {
         let file = self.0.open(path, Mode::ReadWriteOrCreate).expect("a file");
         let written = file
             .metadata()
@@ -207,7 +202,7 @@ impl Memory {
     }
 
     /// Removes a file or a directory durably, if it exists.
-    pub(crate) fn remove_all(&self, path: &Path) {
+    pub fn remove_all(&self, path: &Path) {
         self.0.lock().tree.release(|tree| {
             if let Ok((dir, name)) = tree.place(path) {
                 tree.names_mut(dir).expect("a directory").erase(name);
@@ -216,7 +211,7 @@ impl Memory {
     }
 
     /// Gives a file this content durably. An existing file keeps its inode.
-    pub(crate) fn overwrite(&self, path: &Path, bytes: &[u8]) {
+    pub fn overwrite(&self, path: &Path, bytes: &[u8]) {
         let mut content = Content::default();
         content.write(0, bytes);
         content.settle();
@@ -233,7 +228,7 @@ impl Memory {
     }
 
     /// Flips a bit of a file durably. Bits beyond its end do not exist.
-    pub(crate) fn flip_bit(&self, path: &Path, bit: u64) {
+    pub fn flip_bit(&self, path: &Path, bit: u64) {
         let tree = &mut self.0.lock().tree;
         let file = tree.find(path).and_then(|file| tree.content_mut(file));
         file.expect("a file").flip(bit);
@@ -241,7 +236,7 @@ impl Memory {
 }
 
 /// Writes what `kraftd format` writes, and lets the system write its cache to the disk.
-pub(crate) fn format(
+pub fn format(
     memory: &Memory,
     root: &Path,
     cluster_id: &str,

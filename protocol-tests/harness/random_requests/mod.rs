@@ -1,4 +1,4 @@
-//! Random requests of every API, valid and invalid ones. The simulation sends them, too.
+//! Random requests of every API, valid and invalid ones.
 
 mod nodes;
 mod partitions;
@@ -9,9 +9,9 @@ use kafka_protocol::messages as km;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::controller::{Request, Settings};
-use crate::image::Image;
-use crate::types::{NodeId, SplitMix, Uuid};
+use kraftd_core::controller::{Request, Settings};
+use kraftd_core::image::Image;
+use kraftd_core::types::{NodeId, SplitMix, Uuid};
 
 /// Names of topics, users, keys and hosts.
 const TEXTS: [&str; 20] = [
@@ -38,21 +38,21 @@ const TEXTS: [&str; 20] = [
 ];
 
 /// The requests are about four brokers from this id on, and about a few unknown nodes.
-pub(crate) const FIRST_BROKER: i32 = 20;
+pub const FIRST_BROKER: i32 = 20;
 
 /// Topics with this prefix are never named.
-pub(crate) const SPARED: &str = "data-";
+pub const SPARED: &str = "data-";
 
 /// A source of random requests.
-pub(crate) struct Requests {
+pub struct Requests {
     /// Most requests fit this state.
-    pub(crate) image: Image,
+    pub image: Image,
     settings: Settings,
     rng: SplitMix,
     hmacs: Vec<bytes::Bytes>,
     /// Whether reassignments may name a partition twice. As in Java, both changes are written,
     /// which may break the invariants of the image.
-    pub(crate) twice: bool,
+    pub twice: bool,
 }
 
 type Maker = fn(&mut Requests) -> (i16, Request);
@@ -93,7 +93,7 @@ const MAKERS: &[Maker] = &[
 ];
 
 impl Requests {
-    pub(crate) fn new(settings: Settings, seed: u64) -> Self {
+    pub fn new(settings: Settings, seed: u64) -> Self {
         Self {
             image: Image::empty(),
             settings,
@@ -104,7 +104,7 @@ impl Requests {
     }
 
     /// A request with its version.
-    pub(crate) fn draw(&mut self) -> (i16, Request) {
+    pub fn draw(&mut self) -> (i16, Request) {
         let mut ids = (FIRST_BROKER..).take(4);
         if ids.any(|id| self.image.broker(NodeId(id)).is_none()) && self.once_in(3) {
             return self.register_broker();
@@ -195,7 +195,7 @@ impl Requests {
     }
 
     fn update_features(&mut self) -> (i16, Request) {
-        let level = crate::controller::levels::metadata_version(&self.image).0;
+        let level = kraftd_core::controller::levels::metadata_version(&self.image).0;
         let updates = self.some(|run| {
             let name = match run.below(4) {
                 0 => run.text(),

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{BrokerHeartbeatRequest, UnregisterControllerReque
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Request, Requests};
-use crate::types::{NodeId, Uuid};
+use kraftd_core::types::{NodeId, Uuid};
 
 impl Requests {
     pub(super) fn allocate_producer_ids(&mut self) -> (i16, Request) {

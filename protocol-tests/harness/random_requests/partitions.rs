@@ -10,8 +10,8 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::list_partition_reassignments_request as listed;
 
 use super::{FIRST_BROKER, Request, Requests};
-use crate::image::Partition;
-use crate::types::{NodeId, PartitionId, Uuid};
+use kraftd_core::image::Partition;
+use kraftd_core::types::{NodeId, PartitionId, Uuid};
 
 impl Requests {
     fn index(&mut self) -> i32 {

@@ -12,8 +12,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::{Request, Requests};
-use crate::controller::Reply;
-use crate::controller::configs::quotas::AlterClientQuotas;
+use kraftd_core::controller::Reply;
+use kraftd_core::controller::configs::quotas::AlterClientQuotas;
 
 impl Requests {
     fn byte(&mut self) -> i8 {
@@ -92,7 +92,7 @@ impl Requests {
     }
 
     /// Stores the HMAC of a new token for later requests.
-    pub(crate) fn note_token(&mut self, reply: &Reply) {
+    pub fn note_token(&mut self, reply: &Reply) {
         if let Reply::CreateDelegationToken(reply) = reply
             && !reply.hmac.is_empty()
         {

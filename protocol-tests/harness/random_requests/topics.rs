@@ -9,7 +9,7 @@ use kafka_protocol::messages::incremental_alter_configs_request as changed;
 use kafka_protocol::protocol::StrBytes;
 
 use super::{FIRST_BROKER, Request, Requests};
-use crate::types::Uuid;
+use kraftd_core::types::Uuid;
 
 const KEYS: [(&str, &[&str]); 12] = [
     ("min.insync.replicas", &["1", "2", "0", "-1", "9", "", "x"]),

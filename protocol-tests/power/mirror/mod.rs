@@ -11,12 +11,12 @@ use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::node::RetentionRules;
 use kraftd_core::types::{Now, SplitMix};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::fs::SyncCallSite;
 
 use self::source::{Node, SOURCE};
 use super::download;
 use super::invariants::{Verdict, invariant};
-use super::memory::Memory;
 use super::sample::long_seeds;
 
 const COPY: &str = "/copy";

@@ -7,9 +7,8 @@ use kraftd_core::image::Image;
 use kraftd_core::records::batch::{Batch, BatchBuilder};
 use kraftd_core::records::{ConfigRecord, Record, VersionedRecord};
 use kraftd_core::types::{Epoch, Offset, OffsetAndEpoch, SplitMix, Timestamp};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::snapshot::{self, SnapshotWriter};
-
-use crate::power::memory::Memory;
 
 pub(super) const SOURCE: &str = "/source";
 const TIME: Timestamp = Timestamp(1);

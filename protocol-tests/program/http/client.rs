@@ -5,14 +5,14 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{WAIT_MAX, poll};
+use kraftd_test_support::fixtures;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value;
 
-use crate::harness::fixture::fixtures;
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::{WAIT_MAX, poll};
+use crate::setup::node::HOST;
 
 pub(super) type Body = Box<dyn BufRead>;
 

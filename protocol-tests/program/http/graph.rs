@@ -12,10 +12,10 @@ use kraftd_core::records::{
 use kraftd_core::types::{Epoch, NodeId, Offset, Timestamp, Uuid};
 use kraftd_diagnosis::facts::series::{BROKERS_DOWN_INDEX, Period, Series, SeriesRecorder};
 use kraftd_diagnosis::{Condition, Counts, MinIsrDefaults};
+use kraftd_harness::fixture::copy;
 
 use super::page::{shows, text_of};
 use super::*;
-use crate::harness::fixture::copy;
 
 const TOPIC_ID: Uuid = Uuid::from_u128(777);
 

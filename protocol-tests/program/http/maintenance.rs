@@ -2,12 +2,12 @@
 
 use std::fs;
 
+use kraftd_harness::ports::free_port;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{add_broker, create, start, voter};
-use crate::harness::ports::free_port;
-use crate::harness::program::output;
+use crate::setup::program::output;
 
 /// The command must exit with `code`, and print `text`.
 #[track_caller]

@@ -29,15 +29,15 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::protocol::StrBytes;
+use kraftd_harness::ports::free_port;
+use kraftd_test_support::root;
 use rustix::process::Signal;
 
 use self::client::{Client, read_until};
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
-use crate::harness::ports::free_port;
-use crate::harness::program::{self, serve};
-use crate::harness::requests::{fetch, heartbeat, registration};
-use crate::tidy::root;
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::{CLUSTER, HOST, Node, static_voters};
+use crate::setup::program::{self, serve};
+use crate::setup::requests::{fetch, heartbeat, registration};
 
 const SUPER_USERS: &str = "super.users=User:ANONYMOUS;User:admin";
 const READY: &str = r#""ready":true"#;

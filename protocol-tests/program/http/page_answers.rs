@@ -9,7 +9,7 @@ use regex::Regex;
 
 use super::page::{shows, text_of, words};
 use super::*;
-use crate::harness::program::output;
+use crate::setup::program::output;
 
 const TOPIC: i8 = 2;
 const READ: i8 = 3;

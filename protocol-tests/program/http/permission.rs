@@ -1,11 +1,11 @@
 //! `kraftd access` beside the route of the same name.
 
+use kraftd_harness::process::run;
 use serde_json::Value;
 
 use super::{SUPER_USERS, start};
-use crate::harness::controller::AUTHORIZER;
-use crate::harness::process::run;
-use crate::harness::program;
+use crate::setup::controller::AUTHORIZER;
+use crate::setup::program;
 
 #[test]
 fn command_and_route_name_the_deciding_acl() {

@@ -16,8 +16,8 @@ use serde_json::Value;
 
 use super::client::Client;
 use super::{SUPER_USERS, add_broker, create, start};
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::program::output;
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::program::output;
 
 const HEADING: &str = "Recent changes";
 const TOPIC: i8 = 2;

@@ -2,8 +2,8 @@
 
 use super::client::Client;
 use super::{READY, add_broker, create};
-use crate::harness::controller::Kraftd;
-use crate::harness::program::serve;
+use crate::setup::controller::Kraftd;
+use crate::setup::program::serve;
 
 /// The logger that tells what the node has found whenever it looks for problems.
 const LOGGERS: &str = "info,kraftd::http=debug";

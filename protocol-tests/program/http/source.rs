@@ -8,17 +8,17 @@ use std::process::Command;
 use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::records::{ConfigRecord, Record};
 use kraftd_core::types::{Epoch, Offset, Timestamp};
+use kraftd_harness::fixture::{LOG, batches, content, copy};
+use kraftd_harness::process::run;
+use kraftd_test_support::{fixtures, root};
 use serde_json::{Value, json};
 
 use super::client::Client;
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::{LOG, batches, content, copy, fixtures};
-use crate::harness::node::Node;
-use crate::harness::process::run;
-use crate::harness::program::{POD, kraftd, output};
-use crate::harness::requests::{heartbeat, registration};
 use crate::program::observer::Observer;
-use crate::tidy::root;
+use crate::setup::controller::Kraftd;
+use crate::setup::node::Node;
+use crate::setup::program::{POD, kraftd, output};
+use crate::setup::requests::{heartbeat, registration};
 
 const KEY: &str = "num.replica.fetchers";
 

@@ -1,12 +1,12 @@
 //! `kraftd status` beside the route of the same name.
 
+use kraftd_harness::ports::free_port;
 use rustix::process::Signal;
 use serde_json::Value;
 
 use super::{READY, add_broker, create, start, voter};
-use crate::harness::controller::Kraftd;
-use crate::harness::ports::free_port;
-use crate::harness::program::output;
+use crate::setup::controller::Kraftd;
+use crate::setup::program::output;
 
 /// The output of the command, which must exit with `code`.
 #[track_caller]

@@ -6,7 +6,7 @@ use kraftd_core::types::format::clock;
 use super::client::Reply;
 use super::page::text_of;
 use super::*;
-use crate::harness::program::output;
+use crate::setup::program::output;
 
 const EARLIER: &str = "Earlier state";
 

@@ -5,10 +5,10 @@ use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
+use kraftd_harness::terminal::open_terminal;
 
 use super::session::Browser;
 use super::*;
-use crate::harness::terminal::open_terminal;
 
 const FILE: &str = "kraftd-http-token";
 const PRIVATE_ROUTES: [&str; 6] = [

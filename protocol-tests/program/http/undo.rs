@@ -10,7 +10,7 @@ use super::client::Reply;
 use super::page::text_of;
 use super::views::broker::{Broker, Brokers};
 use super::*;
-use crate::harness::program::output;
+use crate::setup::program::output;
 
 const TOPIC: i8 = 2;
 const WEEK: &str = "604800000";

@@ -8,13 +8,13 @@ mod wait;
 
 use std::fs;
 
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{Ended, run};
 use tempfile::TempDir;
 
-use crate::harness::controller::Kraftd;
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::{Ended, run};
-use crate::harness::program::kraftd;
+use crate::setup::controller::Kraftd;
+use crate::setup::node::HOST;
+use crate::setup::program::kraftd;
 
 /// Those that end by themselves.
 const COMMANDS: [&str; 5] = ["quorum", "state", "diff --from 2", "dump", "backup file"];
@@ -63,7 +63,7 @@ fn settings_may_come_from_a_pipe() {
         fs::remove_file(&pipe).unwrap();
         rustix::fs::mkfifoat(rustix::fs::CWD, &pipe, mode).unwrap();
         std::thread::spawn(|| fs::write(pipe, "client.id=me"));
-        let mut process = crate::harness::terminal::start_in_terminal(command);
+        let mut process = kraftd_harness::terminal::start_in_terminal(command);
         process.until_says("no effect here: client.id");
         assert!(matches!(process.until_ends().code(), Some(0 | 2)));
     }

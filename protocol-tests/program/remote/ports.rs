@@ -1,8 +1,9 @@
 //! The wrong port, or the wrong protocol for it. `compat/` has the port of a Java broker.
 
+use kraftd_test_support::fixtures;
+
 use super::*;
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::fixtures;
+use crate::setup::controller::Kraftd;
 
 /// A controller, and its ports for PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL and HTTP.
 pub(super) fn controller() -> (Kraftd, [u16; 5]) {

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::SeqCst;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 
 use super::*;
-use crate::harness::controller::Kraftd;
-use crate::harness::program::serve;
+use crate::setup::controller::Kraftd;
+use crate::setup::program::serve;
 
 /// Serves tokens at `/token` and an error elsewhere, and counts the requests.
 fn provider(requests: Arc<AtomicUsize>) -> TcpListener {

@@ -6,10 +6,11 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 use std::time::Duration;
 
+use kraftd_harness::process::{WAIT_MAX, poll};
+
 use super::*;
-use crate::harness::controller::AUTHORIZER;
-use crate::harness::node::{CLUSTER, Node, static_voters};
-use crate::harness::process::{WAIT_MAX, poll};
+use crate::setup::controller::AUTHORIZER;
+use crate::setup::node::{CLUSTER, Node, static_voters};
 
 /// The commands that have no answer without the log.
 const READERS: [&str; 9] = [

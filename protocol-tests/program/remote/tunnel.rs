@@ -3,15 +3,15 @@
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
+use kraftd_harness::process::{WAIT_MAX, poll};
+use kraftd_harness::proxy::{accept_in_background, forward};
 use rustix::process::Signal;
 use serde_json::Value;
 
 use super::*;
-use crate::harness::controller::Kraftd;
-use crate::harness::node::{CLUSTER, Node, static_voters};
-use crate::harness::process::{WAIT_MAX, poll};
-use crate::harness::program::serve;
-use crate::harness::proxy::{accept_in_background, forward};
+use crate::setup::controller::Kraftd;
+use crate::setup::node::{CLUSTER, Node, static_voters};
+use crate::setup::program::serve;
 
 /// A port that forwards only the connections of the voters 0 to 2, by their client id.
 fn inner_address(target: u16) -> u16 {

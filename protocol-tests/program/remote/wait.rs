@@ -1,13 +1,13 @@
 //! `--wait`, which four commands share.
 
+use kraftd_harness::process::{WAIT_MAX, poll};
+use kraftd_harness::terminal::start_in_terminal;
 use serde_json::Value;
 
 use super::*;
-use crate::harness::controller::AUTHORIZER;
-use crate::harness::node::{CLUSTER, Node};
-use crate::harness::process::{WAIT_MAX, poll};
-use crate::harness::requests::{fetch, heartbeat, registration};
-use crate::harness::terminal::start_in_terminal;
+use crate::setup::controller::AUTHORIZER;
+use crate::setup::node::{CLUSTER, Node};
+use crate::setup::requests::{fetch, heartbeat, registration};
 
 const WAITING: [&str; 3] = [
     "status --ignore no-broker-registered",

@@ -3,13 +3,14 @@
 use std::fs;
 use std::path::Path;
 
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::run;
+use kraftd_test_support::fixtures;
+
 use super::*;
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::fixture::fixtures;
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::run;
-use crate::harness::program::{self, BINARY};
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::HOST;
+use crate::setup::program::{self, BINARY};
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SASL: &str = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN";

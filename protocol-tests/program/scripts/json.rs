@@ -2,11 +2,13 @@
 
 use std::fs;
 
+use kraftd_harness::fixture::{LOG, copy, files};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::run;
+use kraftd_test_support::fixtures;
+
 use super::*;
-use crate::harness::fixture::{LOG, copy, files, fixtures};
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::run;
+use crate::setup::node::HOST;
 
 /// The commands that print a line for each entry.
 const STREAMS: [&str; 2] = ["history", "dump"];

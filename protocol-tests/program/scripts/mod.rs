@@ -8,11 +8,11 @@ mod timeout;
 use std::collections::BTreeSet;
 use std::process::Command;
 
+use kraftd_harness::process::Ended;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::harness::process::Ended;
-use crate::harness::program::{kraftd, output};
+use crate::setup::program::{kraftd, output};
 
 /// A valid line for each command that takes a bootstrap address, without that address.
 const CLUSTER_COMMANDS: [&str; 14] = [

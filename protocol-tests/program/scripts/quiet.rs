@@ -3,11 +3,12 @@
 use std::fs;
 use std::process::Stdio;
 
+use kraftd_harness::process::{run, run_as_is};
+use kraftd_harness::terminal::start_in_terminal;
+use kraftd_test_support::fixtures;
+
 use super::*;
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::fixture::fixtures;
-use crate::harness::process::{run, run_as_is};
-use crate::harness::terminal::start_in_terminal;
+use crate::setup::controller::{AUTHORIZER, Kraftd};
 
 #[test]
 fn successful_commands_are_silent_but_in_a_terminal() {

@@ -10,16 +10,16 @@ use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment
 use kafka_protocol::messages::{ApiKey, CreateTopicsRequest};
 use kafka_protocol::protocol::StrBytes;
 use kraftd_core::types::ids::base64url;
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{hold, run};
+use kraftd_harness::proxy::{accept_in_background, relay};
+use kraftd_test_support::fixtures;
 use serde_json::json;
 
 use super::*;
-use crate::harness::controller::Kraftd;
-use crate::harness::fixture::fixtures;
-use crate::harness::node::{CLUSTER, HOST, Node};
-use crate::harness::ports::free_port;
-use crate::harness::process::{hold, run};
-use crate::harness::proxy::{accept_in_background, relay};
-use crate::harness::requests::{heartbeat, registration};
+use crate::setup::controller::Kraftd;
+use crate::setup::node::{CLUSTER, HOST, Node};
+use crate::setup::requests::{heartbeat, registration};
 
 const GAVE_UP: &str = "gave up after the --timeout";
 /// With these configs, only `--timeout` ends a command before its test fails.

@@ -6,14 +6,14 @@
 
 mod allowed;
 mod log;
-mod recording;
 mod replay;
 mod versions;
 
 use std::collections::BTreeSet;
 
-use recording::{RELEASES, frames};
-use replay::Replay;
+use kraftd_test_support::recording::{RELEASES, frames};
+
+use self::replay::Replay;
 
 /// The replay ends here, because later steps wait for the end of a broker's session.
 const REPLAYED_UNTIL: &str = "broker 3 is killed and starts again";

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::BrokerHeartbeatRequest;
 use kafka_protocol::protocol::{Decodable as _, Encodable as _};
+use kraftd_test_support::recording::{Frame, RELEASES, frames};
 
 use super::allowed::{DIFFERENCES, LEFT_OUT, adjust};
 use super::log::Log;
-use super::recording::{Frame, RELEASES, frames};
-use crate::harness::controller::Kraftd;
-use crate::harness::requests::{exchange_frame, fetch, response_body};
 use crate::recorded::compare::{Bindings, RECORD_RULES, Sent};
+use crate::setup::controller::Kraftd;
+use crate::setup::requests::{exchange_frame, fetch, response_body};
 
 /// A restarted broker is a duplicate until the session of its old process ends, as with Java. The
 /// replay waits for that while the other brokers send heartbeats.

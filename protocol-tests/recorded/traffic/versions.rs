@@ -1,11 +1,12 @@
-//! A table of the API versions that each release sends to controllers. `GOLDEN=1` writes it from
-//! the recordings.
+//! A table of the API versions that each release sends to controllers. `make golden` writes it
+//! from the recordings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::path::Path;
 
-use super::recording::{RELEASES, frames};
+use kraftd_test_support::golden::assert_golden;
+use kraftd_test_support::recording::{RELEASES, frames};
+
 use crate::recorded::compare::Sent;
 
 fn table() -> String {
@@ -50,11 +51,5 @@ fn table() -> String {
 
 #[test]
 fn table_has_the_versions_of_every_release() {
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("protocol-tests/recorded/traffic/versions.txt");
-    let table = table();
-    if std::env::var_os("GOLDEN").is_some() {
-        std::fs::write(&path, &table).unwrap();
-    }
-    assert_eq!(std::fs::read_to_string(path).unwrap(), table);
+    assert_golden("protocol-tests/recorded/traffic/versions.txt", &table());
 }

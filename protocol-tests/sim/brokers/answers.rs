@@ -5,10 +5,10 @@ use kraftd_core::types::log_end::{
     FoundBatch, LogAnswer, LogEnd, LogQuery, LogSize, NoLogEnd, QueriedPartition, QueryFailure,
     Responder, Wanted,
 };
+use kraftd_harness::true_log::TrueLog;
 
 use super::broker::Broker;
 use super::replica::{Key, Replica, Role};
-use crate::shared::true_log::TrueLog;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answered {

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::types::ids::is_reserved;
 use kraftd_core::types::{NodeId, PartitionId, SplitMix, Uuid};
+use kraftd_harness::random_requests::SPARED;
 
 use super::ailment::Health;
 use super::metadata::Metadata;
 use super::replica::{Key, Replica, Role, min_isr};
 use crate::chance::any;
 use crate::invariants::messages_never_lost;
-use crate::shared::requests::SPARED;
 
 /// The connections to the controller. Each has one request at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

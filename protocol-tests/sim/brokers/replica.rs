@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use kraftd_core::image::{ConfigResource, Image, Partition, configs};
 use kraftd_core::types::{PartitionId, SplitMix, Uuid};
+use kraftd_harness::true_log::{Entry, TrueLog};
 
 use super::wear::Wear;
-use crate::shared::true_log::{Entry, TrueLog};
 
 /// Topic id and index of a partition.
 pub(crate) type Key = (Uuid, i32);

@@ -11,7 +11,7 @@ pub(crate) struct Wear {
     /// Compaction has removed the messages below this offset.
     pub cleaned: usize,
     pub is_compacted: bool,
-    /// See [`crate::shared::true_log::Entry::is_unseen`].
+    /// See [`kraftd_harness::true_log::Entry::is_unseen`].
     pub unseen: BTreeSet<usize>,
     /// The offsets that a crash has lost, although it kept later ones.
     pub missing: BTreeSet<usize>,

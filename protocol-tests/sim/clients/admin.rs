@@ -10,11 +10,11 @@ use kraftd_core::image::{ConfigResource, FoundPartition, Image};
 use kraftd_core::keys::{DEMOTED, TRUSTED_DISKS};
 use kraftd_core::types::SplitMix;
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
+use kraftd_harness::random_requests::SPARED;
 
 use crate::brokers::FIRST;
 use crate::chance::{any, pick};
 use crate::cluster::{Cluster, NEWEST_LEVEL};
-use crate::shared::requests::SPARED;
 
 pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 pub(crate) const UNCLEAN: &str = "unclean.leader.election.enable";

@@ -13,11 +13,11 @@ use kraftd_core::image::{Broker, FoundPartition, Image};
 use kraftd_core::records::{Record, VersionedRecord};
 use kraftd_core::types::features::{ELR_VERSION, METADATA_VERSION};
 use kraftd_core::types::{NodeId, SplitMix, Uuid};
+use kraftd_harness::random_requests::{FIRST_BROKER, SPARED};
 
 use super::admin::{self, MIN_ISR, UNCLEAN, text};
 use super::security;
 use crate::chance::{Chance, any, pick};
-use crate::shared::requests::{FIRST_BROKER, SPARED};
 
 const IDS: [i32; 4] = [
     FIRST_BROKER,

@@ -9,6 +9,7 @@ use std::path::Path;
 use kraftd_core::image::Image;
 use kraftd_core::image::epoch_bump::EpochBump;
 use kraftd_core::types::{OffsetAndEpoch, Timestamp, Uuid, majority};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::MetaProperties;
 use kraftd_storage::backup::rebuild::{NewLogDirectory, Quorum};
 use kraftd_storage::formats::origin_file;
@@ -20,7 +21,6 @@ use crate::config::Config;
 use crate::disk::{ROOT, partition};
 use crate::host::{self, formatted};
 use crate::invariants::runs_apart;
-use crate::shared::memory::Memory;
 
 /// What a voter starts on, the earliest log first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

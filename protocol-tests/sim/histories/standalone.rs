@@ -4,13 +4,13 @@ use std::path::Path;
 
 use kraftd_core::raft::{ControlRecord, VoterNode};
 use kraftd_core::types::Uuid;
+use kraftd_harness::memory_fs::{self, Memory};
 
 use super::voters::Voters;
 use crate::chance::pick;
 use crate::cluster::CLUSTER;
 use crate::disk::ROOT;
 use crate::host::{Host, endpoints};
-use crate::shared::memory::{self, Memory};
 
 impl Voters {
     fn format_as_standalone(&mut self, at: usize) {
@@ -26,7 +26,7 @@ impl Voters {
             ControlRecord::Voters(vec![voter]),
         ];
         let (disk, records) = (Memory::new(), self.config.cluster.bootstrap());
-        memory::format(
+        memory_fs::format(
             &disk,
             Path::new(ROOT),
             CLUSTER,

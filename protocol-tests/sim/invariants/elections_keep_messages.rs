@@ -4,7 +4,7 @@
 //! `controller/logs_compared.rs` checks that a comparison ends with Kafka's choice, or with a
 //! rescue record that names it. So only a rescue can break this invariant.
 
-use crate::shared::true_log::TrueLog;
+use kraftd_harness::true_log::TrueLog;
 
 /// `leader` is elected instead of `choice`, and `replicas` follow it. No replica would keep more
 /// than `choice` has, so that log also stands for the replicas that are down.

@@ -4,8 +4,7 @@
 
 use kraftd_core::image::{FoundPartition, Image};
 use kraftd_core::types::NodeId;
-
-use crate::shared::requests::SPARED;
+use kraftd_harness::random_requests::SPARED;
 
 pub(crate) fn holds(image: &Image) {
     let is_unfenced = |id: i32| image.broker(NodeId(id)).is_some_and(|it| !it.fenced);

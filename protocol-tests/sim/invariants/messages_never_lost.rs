@@ -217,7 +217,7 @@ impl Invariant {
         let truth = self.partitions.get_mut(&key)?;
         truth.is_reconfigured &= old.leader() < 0 || old.isr().len() < min_isr(before, name, old);
         truth.is_reconfigured |= old.replicas() != new.replicas();
-        if !name.starts_with(crate::shared::requests::SPARED) {
+        if !name.starts_with(kraftd_harness::random_requests::SPARED) {
             return None;
         }
         let last_known = std::mem::replace(&mut truth.last_known, new.last_known_elr().to_vec());

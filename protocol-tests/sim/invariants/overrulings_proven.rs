@@ -4,7 +4,7 @@
 //!
 //! In return, a replica that plainly has all messages of the leader and more is not ignored.
 
-use crate::shared::true_log::TrueLog;
+use kraftd_harness::true_log::TrueLog;
 
 /// Returns an event to count.
 pub(crate) fn holds(leader: &TrueLog, choice: &TrueLog) -> &'static str {

@@ -5,11 +5,11 @@ use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use kraftd_core::controller::Request;
 use kraftd_core::types::NodeId;
 use kraftd_core::types::features::ELR_VERSION;
+use kraftd_harness::random_requests::SPARED;
 
 use super::World;
 use super::comparisons::Order;
 use crate::clients::admin;
-use crate::shared::requests::SPARED;
 
 impl World {
     pub(super) fn change_claims(&mut self) {

@@ -3,6 +3,7 @@
 use kraftd_core::controller::Request;
 use kraftd_core::image::{ConfigResource, Partition};
 use kraftd_core::types::NodeId;
+use kraftd_harness::random_requests::SPARED;
 
 use super::World;
 use super::illness::{HUNG, Illness};
@@ -12,7 +13,6 @@ use crate::brokers::broker::Stage;
 use crate::clients::admin;
 use crate::edges::Edge;
 use crate::invariants::{messages_never_lost, shutdowns_guarded, writes_survive};
-use crate::shared::requests::SPARED;
 
 impl World {
     pub(super) fn edge(&mut self, edge: Edge) {

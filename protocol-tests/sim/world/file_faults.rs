@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::raft::Loss;
 use kraftd_core::types::{Offset, OffsetAndEpoch, SplitMix};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::snapshot;
 
 use super::own_draws::FileFaults;
@@ -13,7 +14,6 @@ use super::{Event, Phase, World};
 use crate::chance::{any, pick};
 use crate::disk::{self, Replaced, partition};
 use crate::invariants::{liveness, replacements_noticed};
-use crate::shared::memory::Memory;
 
 /// The operator stops the node within this time after a replacement.
 const REPLACED_MS_MAX: u64 = 2_000;

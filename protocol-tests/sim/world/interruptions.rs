@@ -7,6 +7,7 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::{BrokerId, DeleteTopicsRequest, TopicName, UnregisterBrokerRequest};
 use kraftd_core::controller::Request;
 use kraftd_core::raft::Raft;
+use kraftd_harness::random_requests::SPARED;
 use kraftd_storage::store::JobKind;
 
 use super::link::{Call, Caller};
@@ -15,7 +16,6 @@ use super::{Event, World};
 use crate::clients::admin;
 use crate::disk::Change;
 use crate::edges::Interrupted;
-use crate::shared::requests::SPARED;
 
 /// With one partition in each slice, a change of a broker needs this many steps.
 const BULK_PARTITIONS: i32 = 6;

@@ -12,11 +12,11 @@ use kafka_protocol::messages::{
 };
 use kraftd_core::controller::Request;
 use kraftd_core::types::{NodeId, Ticket};
+use kraftd_harness::random_requests::FIRST_BROKER;
 
 use super::World;
 use super::interruptions::deletion;
 use crate::clients::admin::text;
-use crate::shared::requests::FIRST_BROKER;
 
 const LEADER: i32 = FIRST_BROKER;
 const FOLLOWER: i32 = FIRST_BROKER + 1;

@@ -5,6 +5,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kraftd_core::controller::Request;
 use kraftd_core::raft::Loss;
 use kraftd_core::types::{Epoch, SplitMix};
+use kraftd_harness::random_requests::SPARED;
 
 use super::World;
 use super::damage::Damage;
@@ -16,7 +17,6 @@ use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::invariants::{cuts_admitted, gaps_complete, liveness};
 use crate::mishaps::Mishap;
-use crate::shared::requests::SPARED;
 
 /// Enough for a gap of many pieces.
 const PARTITIONS: i32 = 16;

@@ -66,13 +66,10 @@ mod watch;
 
 use std::collections::BTreeMap;
 
-use event::{Client, Event};
-use illness::Sickness;
 use kraftd_core::controller::Settings;
 use kraftd_core::raft::PeerName;
 use kraftd_core::types::{Epoch, NodeId, Offset, SplitMix, Ticket};
-use link::{Caller, Link, OpenRequest};
-use own_draws::{Ailments, FileFaults, Forwarding, Queries, WallClock};
+use kraftd_harness::random_requests::Requests;
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::Broker;
@@ -82,7 +79,10 @@ use crate::host::Host;
 use crate::invariants::Invariants;
 use crate::log::Trace;
 use crate::scenarios::Scenario;
-use crate::shared::requests::Requests;
+use event::{Client, Event};
+use illness::Sickness;
+use link::{Caller, Link, OpenRequest};
+use own_draws::{Ailments, FileFaults, Forwarding, Queries, WallClock};
 
 /// One random generator for each purpose, so that they do not influence each other.
 pub(super) struct Generators {

@@ -6,6 +6,7 @@ use kraftd_core::controller::Request;
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::types::NodeId;
 use kraftd_core::types::features::ELR_VERSION;
+use kraftd_harness::random_requests::SPARED;
 
 use super::World;
 use crate::brokers::FIRST;
@@ -13,7 +14,6 @@ use crate::brokers::answers::CheckFault;
 use crate::brokers::replica::Message;
 use crate::clients::admin;
 use crate::invariants::controller::{late_hosts, logs_compared};
-use crate::shared::requests::SPARED;
 
 const ALL: [usize; 3] = [0, 1, 2];
 /// The time between two boots, in multiples of the usual wait. The minute of a broker has twelve.

@@ -6,6 +6,7 @@ use kraftd_core::image::Image;
 use kraftd_core::node;
 use kraftd_core::raft::Loss;
 use kraftd_core::types::{NodeId, Offset};
+use kraftd_harness::memory_fs::Memory;
 use kraftd_storage::StorageFault;
 use kraftd_storage::directory::OpenedDirectories;
 use kraftd_storage::store::Store;
@@ -18,7 +19,6 @@ use crate::disk::{Change, Disk};
 use crate::host::Address;
 use crate::invariants::{liveness, writes_survive};
 use crate::process::{Clock, Process, Start};
-use crate::shared::memory::Memory;
 
 /// A clean stop that takes longer becomes a crash.
 const STOP_MS: u64 = 5_000;

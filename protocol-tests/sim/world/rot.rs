@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use kraftd_core::disk::Recovered;
 use kraftd_core::types::Offset;
+use kraftd_harness::memory_fs::Memory;
 
 use super::World;
 use crate::chance::{Chance, any};
 use crate::disk::{self, partition};
 use crate::invariants::cuts_admitted::{self, SilentCut};
-use crate::shared::memory::Memory;
 
 const SECTOR_BYTES: usize = 512;
 pub(super) const PAGE_BYTES: usize = 4_096;

@@ -2,6 +2,7 @@
 
 use kraftd_core::controller::Request;
 use kraftd_core::types::NodeId;
+use kraftd_harness::random_requests::SPARED;
 
 use super::World;
 use crate::brokers::FIRST;
@@ -9,7 +10,6 @@ use crate::brokers::ailment::Ailment;
 use crate::clients::admin;
 use crate::edges::Ward;
 use crate::invariants::only_sick_listed::{LISTED, listed};
-use crate::shared::requests::SPARED;
 
 /// What shows that the followers' network works, after a test of it has failed.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,12 +1,9 @@
 //! `make golden` writes the tables of APIs and records to `docs/protocol.md`.
 
-use std::fs;
-
 use kraftd_core::records::Record;
+use kraftd_test_support::golden::assert_golden;
 
 use super::api_table::{Permission, TABLE};
-
-const FILE: &str = "../../docs/protocol.md";
 
 fn page() -> String {
     let apis = String::from_iter(TABLE.iter().map(|api| {
@@ -42,11 +39,5 @@ fn page() -> String {
 
 #[test]
 fn manual_has_each_api_and_record() {
-    match std::env::var_os("GOLDEN") {
-        Some(_) => fs::write(FILE, page()).expect("the manual is writable"),
-        None => {
-            let text = fs::read_to_string(FILE).expect("the manual is readable");
-            assert!(text == page(), "`make golden` rewrites {FILE}");
-        }
-    }
+    assert_golden("docs/protocol.md", &page());
 }

@@ -5,7 +5,8 @@
 
 use std::fs;
 
-use crate::tidy::root;
+use kraftd_test_support::golden::assert_golden;
+use kraftd_test_support::root;
 
 const RESULTS: &str = "compat/bench/bench.tsv";
 const NOTICE: &str = "<!-- Generated figures:";
@@ -121,10 +122,7 @@ fn tables_have_the_recorded_figures() {
         let (start, tables) = text.split_once(NOTICE).unwrap();
         let tables = tables.split(NOTICE).map(|table| filled(table, &results));
         let expected = start.to_owned() + &String::from_iter(tables);
-        match std::env::var_os("GOLDEN") {
-            Some(_) => fs::write(root().join(page), expected).unwrap(),
-            None => assert!(text == expected, "`make golden` rewrites {page}"),
-        }
+        assert_golden(page, &expected);
     }
 }
 

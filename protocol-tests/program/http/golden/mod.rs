@@ -13,16 +13,17 @@ use std::thread;
 use std::time::Duration;
 
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerId};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{WAIT_MAX, hold, poll};
+use kraftd_test_support::golden::{assert_golden, is_rewriting};
+use kraftd_test_support::root;
 
 use self::log::Scenario;
 use super::client::Client;
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
-use crate::harness::ports::free_port;
-use crate::harness::process::{WAIT_MAX, hold, poll};
-use crate::harness::program::output;
-use crate::harness::requests::{call, fetch};
-use crate::tidy::root;
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::{CLUSTER, HOST, Node, static_voters};
+use crate::setup::program::output;
+use crate::setup::requests::{call, fetch};
 
 /// For every scenario. `DIR` is a directory with its log, and `LIVE` names the running controller.
 const QUESTIONS: &str = "\
@@ -220,25 +221,28 @@ impl Stage {
         String::from_iter(answers.map(|it| format!("{MARK}{it}\n{}", self.answer(it))))
     }
 
-    /// The first difference. On a busy machine a broker can look silent, so a question is repeated.
-    fn compare(&self, questions: &[&str], recorded: &str) -> Option<String> {
-        let parts = recorded.split(MARK).filter_map(|it| it.split_once('\n'));
-        let parts = Vec::from_iter(parts);
-        if !parts.iter().map(|it| &it.0).eq(questions) {
-            return Some("The questions have changed.".to_owned());
-        }
-        parts.into_iter().find_map(|(question, expected)| {
-            let mut actual = String::new();
-            let is_equal = poll(WAIT_MAX, || {
-                actual = self.answer(question);
-                (actual == expected).then_some(())
+    /// Like [`Self::record`], but ends with the first answer that differs from the recorded one. On
+    /// a busy machine a broker can look silent, so a question is repeated.
+    fn record_again(&self, questions: &[&str], recorded: &str) -> String {
+        let mut recorded_parts = recorded.split(MARK).filter_map(|it| it.split_once('\n'));
+        let mut text = String::new();
+        for question in questions {
+            text += &format!("{MARK}{question}\n");
+            let Some((_, expected)) = recorded_parts.next().filter(|it| it.0 == *question) else {
+                break;
+            };
+
+            let mut answer = String::new();
+            poll(WAIT_MAX, || {
+                answer = self.answer(question);
+                (answer == expected).then_some(())
             });
-            let mut lines = expected.lines().zip(actual.lines());
-            let (old, new) = lines.find(|(old, new)| old != new).unwrap_or_default();
-            is_equal
-                .is_none()
-                .then(|| format!("{question}\n- {old}\n+ {new}"))
-        })
+            text += &answer;
+            if answer != expected {
+                break;
+            }
+        }
+        text
     }
 }
 
@@ -262,11 +266,12 @@ fn check(scenario: Scenario, name: &str) {
         for id in scenario.running_brokers() {
             scope.spawn(|| stage.run_broker(*id, has_ended));
         }
-        if std::env::var_os("GOLDEN").is_some() {
-            fs::write(&path, stage.record(&questions)).unwrap();
-        } else if let Some(text) = stage.compare(&questions, &fs::read_to_string(&path).unwrap()) {
-            panic!("An output has changed; `make golden` records it: {text}");
-        }
+        let answers = if is_rewriting() {
+            stage.record(&questions)
+        } else {
+            stage.record_again(&questions, &fs::read_to_string(&path).unwrap())
+        };
+        assert_golden(&path, &answers);
     });
 }
 

@@ -1,11 +1,11 @@
 //! An accepted finding leaves the verdict of the command and of the page, but not `can-stop`.
 
+use kraftd_harness::process::run;
 use serde_json::json;
 
 use super::site::{HEALTHY, Setup, Site, View};
-use crate::harness::node::HOST;
-use crate::harness::process::run;
-use crate::harness::program::kraftd;
+use crate::setup::node::HOST;
+use crate::setup::program::kraftd;
 
 const FLAG: &str = "--ignore=disk-filling:broker=14,weak-min-isr:topic=or*";
 

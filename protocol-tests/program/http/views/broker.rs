@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::{self as m, ApiKey};
 use kafka_protocol::protocol::{Decodable, Encodable, Request};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::hold;
 
-use crate::harness::node::{CLUSTER, HOST};
-use crate::harness::ports::free_port;
-use crate::harness::process::hold;
-use crate::harness::requests::{call, fetch, heartbeat, registration};
+use crate::setup::node::{CLUSTER, HOST};
+use crate::setup::requests::{call, fetch, heartbeat, registration};
 
 const GIB: i64 = 1 << 30;
 /// The source of a value in DescribeConfigs.

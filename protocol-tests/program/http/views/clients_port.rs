@@ -4,12 +4,13 @@ use std::io::copy;
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
+use kraftd_harness::process::{WAIT_MAX, poll};
+use kraftd_harness::terminal::start_in_terminal;
+
 use super::site::{HEALTHY, Setup, Site, View};
-use crate::harness::node::HOST;
-use crate::harness::process::{WAIT_MAX, poll};
-use crate::harness::program::{kraftd, output, serve};
-use crate::harness::terminal::start_in_terminal;
 use crate::program::http::client::Client;
+use crate::setup::node::HOST;
+use crate::setup::program::{kraftd, output, serve};
 
 const OFFLINE: &str = "\nkafka_controller_kafkacontroller_offlinepartitionscount 0";
 

@@ -15,16 +15,16 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::protocol::Encodable as _;
 use kraftd_core::types::SplitMix;
 use kraftd_diagnosis::facts::source::NamedSource;
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{Ended, WAIT_MAX, poll, run};
+use kraftd_harness::proxy::accept_in_background;
 
 use super::broker::Broker;
 use super::site::{HEALTHY, Setup, Site};
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::node::{CLUSTER, HOST, Node, static_voters};
-use crate::harness::ports::free_port;
-use crate::harness::process::{Ended, WAIT_MAX, poll, run};
-use crate::harness::program::{BINARY, command};
-use crate::harness::proxy::accept_in_background;
-use crate::harness::requests::registration;
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::{CLUSTER, HOST, Node, static_voters};
+use crate::setup::program::{BINARY, command};
+use crate::setup::requests::registration;
 
 /// `LEADER` stands for the id of the quorum's leader.
 const QUESTIONS: [&str; 8] = [

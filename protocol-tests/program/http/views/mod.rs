@@ -9,11 +9,11 @@ mod site;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::{WAIT_MAX, poll};
 use serde_json::Value;
 
 use self::site::{HEALTHY, Setup, Site, VIEWS, View};
-use crate::harness::ports::free_port;
-use crate::harness::process::{WAIT_MAX, poll};
 
 struct Scenario {
     setup: Setup,

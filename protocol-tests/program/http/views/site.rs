@@ -5,16 +5,16 @@ use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kraftd_harness::ports::free_port;
+use kraftd_harness::process::Server;
 use serde_json::Value;
 
 use super::broker::{Broker, Brokers, assignment};
-use crate::harness::controller::{AUTHORIZER, Kraftd};
-use crate::harness::node::HOST;
-use crate::harness::ports::free_port;
-use crate::harness::process::Server;
-use crate::harness::program::{kraftd, output, serve};
 use crate::program::http::client::Client;
 use crate::program::http::{READY, SUPER_USERS, voter};
+use crate::setup::controller::{AUTHORIZER, Kraftd};
+use crate::setup::node::HOST;
+use crate::setup::program::{kraftd, output, serve};
 
 /// A busy machine must cause neither an election nor a fencing.
 const PATIENT: &str = "broker.session.timeout.ms=600000\ncontroller.quorum.fetch.timeout.ms=8000";

@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_core::controller::{Reply, Request, Settings};
 use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::types::Ticket;
+use kraftd_harness::true_log::TrueLog;
 
 use super::backlogs::Backlogs;
 use super::broker_runs::Runs;
 use super::model::{self, Found, Key, NO_LEADER};
-use crate::shared::true_log::TrueLog;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Waiting {

@@ -13,11 +13,11 @@ use kraftd_diagnosis::elect::{
     RestoreResult, execute, first_query, next_queries,
 };
 use kraftd_diagnosis::remedies::Action;
+use kraftd_harness::random_requests::SPARED;
 
 use crate::brokers::FIRST;
 use crate::clients::remedies;
 use crate::invariants::advice_followed;
-use crate::shared::requests::SPARED;
 use crate::world::World;
 
 struct Command<'a> {

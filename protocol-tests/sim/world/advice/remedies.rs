@@ -6,12 +6,12 @@ use kraftd_core::types::NodeId;
 use kraftd_diagnosis::remedies::explain::explain;
 use kraftd_diagnosis::remedies::{Action, Bootstrap, MayLose, Remedy};
 use kraftd_diagnosis::{Check, Condition, Finding, Subject, diagnose};
+use kraftd_harness::random_requests::SPARED;
 
 use crate::brokers::FIRST;
 use crate::brokers::broker::{Broker, Troubles};
 use crate::brokers::replica::Key;
 use crate::invariants::advice_followed;
-use crate::shared::requests::SPARED;
 use crate::world::World;
 
 const POLL_MS: u64 = 150;

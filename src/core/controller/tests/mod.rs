@@ -4,8 +4,6 @@ mod bounds;
 pub(super) mod broker_states;
 mod every_node;
 mod interruptions;
-mod replayable;
-mod requests;
 mod rules;
 mod sliced_requests;
 mod two_sources;

@@ -5,16 +5,14 @@
 mod client;
 mod follower;
 mod fuzz;
-#[path = "../../../../../protocol-tests/recorded/traffic/recording.rs"]
-mod recording;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as m, ApiKey, EnvelopeRequest};
 use kafka_protocol::protocol::Decodable;
+use kraftd_test_support::recording::{Frame, RELEASES, frames};
 
-use self::recording::{Frame, RELEASES, frames};
 use crate::server::dispatch::tests::{harness, recorded_image};
 use crate::wire::frame::{HeaderStart, parse_header_rest};
 
