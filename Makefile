@@ -10,7 +10,7 @@ REFERENCE := 4.4.0
 export KAFKA ?= $(REFERENCE)
 # Some shells export the user's group under this name. Only the command line may set it.
 GROUP :=
-CRATES := kraftd $(addprefix kraftd-,common config core diagnosis network security storage)
+CRATES := kraftd $(addprefix kraftd-,common config core diagnosis harness network security storage test-support)
 # Cargo with this level of optimisation for the project's own crates, and the debug assertions.
 at_level = cargo $(foreach crate,$(CRATES),--config profile.dev.package.$(crate).opt-level=$(1))
 # The one optimised build of all long tests.
@@ -107,7 +107,7 @@ fix: needs/$(BUILDING)+linters ## apply clippy's suggestions and rustfmt
 
 .PHONY: golden
 golden: needs/$(BUILDING) ## rewrite the expected traces, tables and outputs; review them with `git diff`
-	GOLDEN=1 cargo test --lib --test protocol -- ::manual:: scenario traffic::versions golden::
+	GOLDEN=1 cargo test --lib --test protocol -- manual:: scenario traffic::versions golden::
 
 # No compiler runs beside the system tests. The models only compute, so they get the processor time that
 # the system tests leave while they wait.
