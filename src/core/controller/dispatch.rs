@@ -5,7 +5,7 @@ use super::configs::{self, quotas};
 use super::partitions::{alter_partition, assign_dirs, elect_leaders, reassign};
 use super::security::{acls, scram, tokens};
 use super::topics::{create_partitions, create_topics, delete_topics};
-use super::{Context, Decision, Request, SoftState, View, features};
+use super::{Context, Decision, Request, SoftState, View, check, features};
 use crate::types::{ApiError, NodeId};
 
 /// Decides one request. The caller has checked that this node is the active controller. An `Err`
@@ -14,6 +14,26 @@ use crate::types::{ApiError, NodeId};
 /// # Errors
 /// The error code and message for the whole request.
 pub fn decide(
+    view: &View<'_>,
+    soft: &mut SoftState,
+    version: i16,
+    context: &Context,
+    request: Request,
+) -> Result<Decision, ApiError> {
+    let api_name = request.name();
+    let is_read_only = check::is_read_only(&request);
+    let decision = run_handler(view, soft, version, context, request)?;
+
+    if is_read_only {
+        assert!(
+            decision.records.is_empty(),
+            "a read-only {api_name} has records"
+        );
+    }
+    Ok(decision)
+}
+
+fn run_handler(
     view: &View<'_>,
     soft: &mut SoftState,
     version: i16,

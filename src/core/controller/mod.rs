@@ -3,7 +3,8 @@
 //!
 //! A handler has the form `decide(view, soft, request) -> Decision`. It reads the working image
 //! (which may be ahead of the committed one), the settings and the soft state, and returns records
-//! and a reply. It does no IO and cannot change the image.
+//! and a reply. It does no IO and cannot change the image. `check.rs` has the invariants of the
+//! records.
 //!
 //! [`SoftState`] is the state that is not replicated: heartbeat times, deadlines, the placement
 //! seed. It is created anew whenever this node becomes the active controller.
@@ -150,6 +151,7 @@
 pub(crate) mod activation;
 pub mod audit;
 pub mod brokers;
+mod check;
 pub mod configs;
 mod dispatch;
 mod errors;

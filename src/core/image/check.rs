@@ -2,6 +2,9 @@
 //!
 //! The invariants hold between batches. The replay is as lenient as Kafka's, so a log could break
 //! invariants 2 and 4 (on the ISR and the leader), but controllers do not write such logs.
+//!
+//! So [`Image::check`] returns an error, and does not panic. The replay asserts only what no log
+//! can break: that the indexes, counts, filters and pools agree with the stored topics.
 
 use super::tallies::Tallies;
 use super::{Image, Partition, TopicRef, configs, topics};
@@ -52,6 +55,16 @@ impl Image {
         }
     }
 
+    /// Panics if the stored counts contradict each other: that is a bug, and a restart is safer
+    /// than continuing. It takes constant time, so it runs after each record.
+    pub(super) fn assert_counts_agree(&self) {
+        let tallies = &self.topics.tallies;
+        assert!(tallies.leaderless_count <= tallies.partition_count);
+        assert!(tallies.not_led_by_preferred <= tallies.partition_count);
+        assert!(tallies.partition_count == 0 || self.topic_count() > 0);
+        assert_eq!(self.registered_at.len(), self.brokers.len());
+    }
+
     /// Checks the stored counts and the sum of the topic ids against a recount.
     fn check_tallies(&self) -> Result<(), String> {
         let mut recounted_tallies = Tallies::default();
@@ -98,10 +111,8 @@ impl Image {
             for (index, partition) in topic.partitions() {
                 let mut broker_ids = partition.replicas().iter().chain(partition.elr());
                 if !leader_filter.may_contain(partition.leader())
-                    || !broker_ids.all(|id| {
-                        broker_filter.may_contain(*id)
-                            && partition.row.broker_filter.may_contain(*id)
-                    })
+                    || !broker_ids.all(|id| broker_filter.may_contain(*id))
+                    || !has_complete_filter(partition)
                 {
                     let name = topic.name();
                     return Err(format!("a filter lacks a broker of {name}-{index}"));
@@ -122,6 +133,17 @@ impl Image {
         }
         Ok(())
     }
+}
+
+/// Whether the partition's Bloom filter contains all its brokers. A search for the partitions of a
+/// broker would otherwise skip it.
+pub(super) fn has_complete_filter(partition: Partition<'_>) -> bool {
+    let is_in_filter = |id: &i32| partition.row.broker_filter.may_contain(*id);
+
+    is_in_filter(&partition.leader())
+        && partition.replicas().iter().all(is_in_filter)
+        && partition.isr().iter().all(is_in_filter)
+        && partition.elr().iter().all(is_in_filter)
 }
 
 fn check_partition(partition: Partition<'_>) -> Result<(), String> {

@@ -57,7 +57,10 @@ impl TopicFilters {
     pub(super) fn set(&mut self, slot: usize, new_filter: TopicBrokerFilter) {
         match self.0.get_mut(slot) {
             Some(filter) => *filter = new_filter,
-            None => _ = self.0.push(new_filter),
+            None => {
+                let appended_slot = self.0.push(new_filter);
+                assert_eq!(appended_slot, slot, "an earlier slot has no filter");
+            }
         }
     }
 

@@ -165,6 +165,7 @@ impl Image {
         }
 
         self.has_omitted_fields |= record.has_foreign_fields();
+        self.assert_counts_agree();
         Ok(())
     }
 

@@ -57,6 +57,8 @@ impl Topics {
             .directories
             .drop_next_unmarked::<[DirectoryRef]>(count);
         if is_done {
+            // This reads all partitions, as the sweep has done too.
+            debug_assert_eq!(self.check_pools(), Ok(()));
             self.sweep = Sweep::Idle;
         }
     }

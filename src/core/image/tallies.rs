@@ -6,6 +6,9 @@ use std::sync::Arc;
 use super::views::Partition;
 use crate::types::NodeId;
 
+/// Why no count can fall below zero.
+const ONLY_ADDED_ARE_REMOVED: &str = "a partition leaves only the counts to which it was added";
+
 /// The number of topic slots in one chunk of counts.
 const SLOTS_PER_CHUNK: usize = 512;
 
@@ -51,7 +54,9 @@ impl CountsBySlot {
             Arc::new(Chunk { sum: 0, counts })
         }));
         for count in [&mut chunk.sum, &mut chunk.counts[slot % SLOTS_PER_CHUNK]] {
-            *count = count.saturating_add_signed(delta);
+            *count = count
+                .checked_add_signed(delta)
+                .expect(ONLY_ADDED_ARE_REMOVED);
         }
 
         // Empty chunks are removed, so that equal counts always compare as equal.
@@ -130,18 +135,19 @@ pub(super) struct Tallies {
 
 impl Tallies {
     pub(super) fn kept_replica_count(&self, broker: i32) -> usize {
-        self.kept_replica_counts.get(broker).unsigned_abs()
+        usize::try_from(self.kept_replica_counts.get(broker)).expect(ONLY_ADDED_ARE_REMOVED)
     }
 
     /// The number of partitions with the broker in their ISR. An ISR that lists the broker twice
     /// may count twice.
     pub(super) fn isr_memberships(&self, broker: i32) -> usize {
-        (self.kept_replica_counts.get(broker) + self.in_sync_minus_kept.get(broker)).unsigned_abs()
+        let count = self.kept_replica_counts.get(broker) + self.in_sync_minus_kept.get(broker);
+        usize::try_from(count).expect(ONLY_ADDED_ARE_REMOVED)
     }
 
     /// The number of partitions with the broker in their ELR.
     pub(super) fn elr_memberships(&self, broker: i32) -> usize {
-        self.elr_membership_counts.get(broker).unsigned_abs()
+        usize::try_from(self.elr_membership_counts.get(broker)).expect(ONLY_ADDED_ARE_REMOVED)
     }
 
     /// Adds partitions of the topic in `slot` to the counts (`sign` 1), or removes them (`sign`
@@ -205,7 +211,9 @@ impl Tallies {
             (&mut self.leaderless_count, deltas.leaderless),
             (&mut self.not_led_by_preferred, deltas.not_led_by_preferred),
         ] {
-            *count = count.saturating_add_signed(delta as isize);
+            *count = count
+                .checked_add_signed(delta as isize)
+                .expect(ONLY_ADDED_ARE_REMOVED);
         }
         self.not_fully_in_sync
             .adjust(slot, deltas.not_fully_in_sync);

@@ -4,6 +4,7 @@
 use smallvec::SmallVec;
 use uuid::Uuid;
 
+use super::check::has_complete_filter;
 use super::configs::ConfigMap;
 use super::filters::{TopicBrokerFilter, TopicFilters};
 use super::rows::{PartitionRow, Pools, Topic};
@@ -11,6 +12,9 @@ use super::store::index::{Index, hash_of};
 use super::store::slots::Slots;
 use super::tallies::Tallies;
 use super::views::Partition;
+
+/// Why a slot that is changed has a topic.
+const SLOT_IS_USED: &str = "the caller has found the topic in this slot";
 
 /// New partitions that are collected to be appended to one topic. Appending them together needs
 /// fewer allocations.
@@ -149,9 +153,7 @@ impl Topics {
     }
 
     pub(super) fn set_config(&mut self, slot: usize, config: Option<ConfigMap>) {
-        if let Some(topic) = self.slots.get_mut(slot) {
-            topic.config = config;
-        }
+        self.slots.get_mut(slot).expect(SLOT_IS_USED).config = config;
     }
 
     /// Removes the topic in a slot.
@@ -193,9 +195,12 @@ impl Topics {
 
     /// Appends the collected partitions to their topic, and returns their number.
     pub(super) fn append(&mut self, new_rows: &NewRows) -> usize {
-        let Some(topic) = self.slots.get_mut(new_rows.slot) else {
-            return 0;
-        };
+        let topic = self.slots.get_mut(new_rows.slot).expect(SLOT_IS_USED);
+        assert_eq!(
+            topic.dense_rows.len(),
+            new_rows.first_index,
+            "the topic has changed since `new_rows`"
+        );
         if new_rows.rows.is_empty() {
             return 0;
         }
@@ -222,9 +227,7 @@ impl Topics {
         mut row: PartitionRow,
         broker_lists: &[&[i32]],
     ) {
-        let Some(topic) = self.slots.get_mut(slot) else {
-            return;
-        };
+        let topic = self.slots.get_mut(slot).expect(SLOT_IS_USED);
 
         // The topic's Bloom filter already contains the old replicas, so only the other brokers are
         // added to it.
@@ -264,6 +267,7 @@ impl Topics {
 
         let pools = &self.pools;
         let new_partition = Partition { row: &row, pools };
+        debug_assert!(has_complete_filter(new_partition), "{row:?}");
         match &old_row {
             None => self
                 .tallies

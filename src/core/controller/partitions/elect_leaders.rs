@@ -279,7 +279,8 @@ pub(in crate::controller) fn step(
         soft.protections.draft(view)
     };
 
-    // The response lists every topic, so only the counting pass can skip partitions.
+    // The counting pass visits only the partitions that need an election. The pass that elects
+    // visits all, because the response must also list the topics in which none needs one.
     let should_visit = |partition: Partition<'_>| !is_counting || kind.is_needed(partition);
     let mut attempt_count = 0;
     let next_position = view.image.walk(

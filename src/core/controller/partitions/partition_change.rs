@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use super::election::{Election, ElectionBasis, LeaderChoice, ProposedPartition};
 use super::rules::ElectionRules;
+use crate::controller::check::is_valid_change;
 use crate::controller::protections::{ComparisonGate, DeferredElection, choose_leader};
 use crate::image::{FoundPartition, Partition};
 use crate::records::{PartitionChangeRecord, Record, VersionedRecord};
@@ -200,10 +201,28 @@ impl<'a> PartitionChangeBuilder<'a> {
             record.leader_recovery_state = self.recovery;
         }
 
+        if cfg!(debug_assertions) {
+            self.assert_invariants(&record, choice);
+        }
         PartitionChangeResult {
             record: self.finish(record),
             deferred_election: deferred,
         }
+    }
+
+    /// Panics if `record`, in which `choice` leads, breaks an invariant of `controller/check.rs`.
+    fn assert_invariants(&self, record: &PartitionChangeRecord, choice: Option<LeaderChoice>) {
+        let leader = choice.map(|choice| choice.broker);
+        let new_leader = leader.filter(|id| *id != self.old.leader());
+
+        assert!(
+            new_leader.is_none_or(|id| self.can_lead(id)),
+            "the new leader may not lead: {record:?}"
+        );
+        assert!(
+            is_valid_change(self.old, record, new_leader, self.rules.elr_enabled),
+            "invalid ISR or ELR: {record:?}"
+        );
     }
 
     /// Builds the record only if it gives the partition a leader with all committed messages.

@@ -13,8 +13,9 @@ const OWN_REPLICAS_REASON: &str = "kraftd caps min.insync.replicas at the partit
 const LAST_LEADER_REASON: &str = "kraftd remembers the last leader of a partition that went \
     offline before ELR was enabled (KAFKA-21982)";
 
-/// The reason for the difference between the changes, if it is only one of those bugs. A missing
-/// change leaves the partition as it is.
+/// The bug in Kafka's handling of the ELR that explains why the log and kraftd change a partition
+/// differently, as a text for the report. `None` if the changes are equal, or differ in other ways.
+/// If one side has written no record, it counts as leaving the partition unchanged.
 pub(super) fn fixed_elr_bug(
     image: &Image,
     logged_change: Option<&PartitionChangeRecord>,

@@ -4,6 +4,7 @@ use kafka_protocol::messages::BrokerId;
 
 use super::growth::TopicGrowth;
 use super::placement::{self, PlacementError, UsableBroker};
+use crate::controller::check::are_valid_replicas;
 use crate::controller::levels::metadata_version;
 use crate::controller::partitions::rules::ElectionRules;
 use crate::controller::protections::{HeldBrokers, ProtectionPolicy};
@@ -62,6 +63,8 @@ impl NewPartition {
     /// Creates a partition whose ISR consists of its replicas on active brokers. Returns `None` if
     /// no replica is on an active broker, because the partition would have no leader.
     fn new(view: &View<'_>, replicas: Vec<i32>) -> Option<Self> {
+        debug_assert!(are_valid_replicas(&replicas), "{replicas:?}");
+
         let mut isr = replicas.clone();
         isr.retain(|id| view.image.is_active(*id));
 

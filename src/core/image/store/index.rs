@@ -91,6 +91,8 @@ impl Index {
 
     /// Adds a position that is not in the index yet. Several positions can have the same hash.
     pub(in crate::image) fn insert(&mut self, hash: u64, position: usize) {
+        debug_assert!(self.candidates(hash).all(|other| other != position));
+
         let position = u32::try_from(position).expect("tables hold fewer than 2^32 rows");
         self.shard_mut(hash).insert(Entry {
             tag: tag_of(hash),
@@ -198,15 +200,10 @@ impl Shard {
 
     fn remove(&mut self, tag: u32, position: usize) {
         let slot_count = self.slots.len();
-        if slot_count == 0 {
-            return;
-        }
-
         let mut hole = home_slot(tag, slot_count);
         while self.slots[hole].position as usize != position + 1 {
-            if self.slots[hole].position == 0 {
-                return;
-            }
+            let is_used = self.slots[hole].position != 0;
+            assert!(is_used, "position {position} was not added with this hash");
             hole = self.next_slot(hole);
         }
         self.used_count -= 1;
@@ -295,9 +292,8 @@ mod tests {
                 if add && !model.contains_key(&key) {
                     index.insert(hash(key), position);
                     model.insert(key, position);
-                } else if !add {
+                } else if !add && model.remove(&key).is_some() {
                     index.remove(hash(key), position);
-                    model.remove(&key);
                 }
             }
             for (index, model) in fork.into_iter().chain([(index, model)]) {

@@ -145,6 +145,7 @@ impl<T> Pool<T> {
 
     /// Starts a sweep (garbage collection). At first only id 0, the empty value, is marked as used.
     pub(in crate::image) fn begin_sweep(&mut self) {
+        assert!(self.live_marks.is_none(), "the last sweep has not ended");
         self.live_marks = Some(Arc::new(self.empty_marks()));
         self.mark_live(0);
     }
@@ -176,6 +177,8 @@ impl<T> Pool<T> {
 
     /// Ends the marking, so that [`Self::drop_next_unmarked`] can drop the unmarked values.
     pub(in crate::image) fn begin_drops(&mut self) {
+        // Without marks, every value would count as unused.
+        assert!(self.live_marks.is_some(), "no sweep has begun");
         self.swept_from = self.values.len();
     }
 
