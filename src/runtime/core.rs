@@ -12,6 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use foldhash::HashMap;
 use kraftd_core::controller::protections::CrashSignal;
+use kraftd_core::disk::Completion;
 use kraftd_core::node::{Answer, Effect, Event, Node, PublishedState};
 use kraftd_core::raft::Response;
 use kraftd_core::types::{Instant, Offset, ReplicaKey, Ticket};
@@ -44,10 +45,14 @@ impl CoreSender {
         (Self { channel, idle }, messages)
     }
 
-    /// Sends an event to the core thread. Returns false if that thread has ended. Completions of
-    /// the disk must use [`Self::deliver`].
+    /// The sender for the disk's threads.
+    pub(super) fn for_disk(&self) -> CompletionSender {
+        CompletionSender(self.clone())
+    }
+
+    /// Sends an event to the core thread. Returns false if that thread has ended.
     pub(super) fn send(&self, event: Event) -> bool {
-        self.channel.send(Message::Event(event)).is_ok()
+        self.enqueue(Message::Event(event))
     }
 
     /// Handles a routine message on this thread if the core is free, and else sends it to the core
@@ -60,9 +65,24 @@ impl CoreSender {
         {
             return core.handle_while_idle(message);
         }
+        self.enqueue(message);
+    }
 
-        self.idle.queued.fetch_add(1, Ordering::SeqCst);
-        let _ = self.channel.send(message);
+    /// Puts a message into the inbox. Returns false if the core thread has ended.
+    fn enqueue(&self, message: Message) -> bool {
+        self.idle.note_queued(&message);
+        self.channel.send(message).is_ok()
+    }
+}
+
+/// The handle with which the disk reports its completed commands to the core.
+pub(super) struct CompletionSender(CoreSender);
+
+impl CompletionSender {
+    /// Passes a completion to the core, after all earlier ones. If the core is free, it handles the
+    /// completion of a small append on this thread.
+    pub(super) fn send(&self, completion: Completion) {
+        self.0.deliver(Message::Event(Event::Disk(completion)));
     }
 }
 
@@ -70,19 +90,21 @@ impl CoreSender {
 #[derive(Default)]
 struct Idle {
     core: Mutex<Option<Box<Core>>>,
-    /// The number of messages in the inbox that have come through [`CoreSender::deliver`]. No
-    /// routine message may overtake them.
+    /// The number of messages in the inbox that no routine message may overtake.
     queued: AtomicUsize,
 }
 
 impl Idle {
+    /// Notes that a message is about to enter the inbox.
+    fn note_queued(&self, message: &Message) {
+        if message.must_not_be_overtaken() {
+            self.queued.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+
     /// Notes that the core thread has taken a message from the inbox.
     fn note_taken(&self, message: &Message) {
-        let was_delivered = match message {
-            Message::Event(event) => matches!(event, Event::Disk(_)),
-            Message::Request { .. } | Message::Disconnected(_) => true,
-        };
-        if was_delivered {
+        if message.must_not_be_overtaken() {
             self.queued.fetch_sub(1, Ordering::SeqCst);
         }
     }

@@ -17,3 +17,15 @@ pub(super) enum Message {
     Disconnected(NodeId),
     Event(Event),
 }
+
+impl Message {
+    /// Whether a later message must wait for this one, even if another thread could handle that
+    /// message at once. The disk's completions have an order, and so have a broker's requests and
+    /// the end of its connection.
+    pub(super) const fn must_not_be_overtaken(&self) -> bool {
+        match self {
+            Self::Event(event) => matches!(event, Event::Disk(_)),
+            Self::Request { .. } | Self::Disconnected(_) => true,
+        }
+    }
+}

@@ -14,7 +14,6 @@ use tokio::time::timeout;
 
 use super::clock::Clock;
 use super::core::{CoreSender, End};
-use super::message::Message;
 use super::signals::{Signals, StopSignals};
 use super::stderr;
 use super::thread::{self, CoreThread};
@@ -88,8 +87,8 @@ pub(super) async fn open(
     core: &CoreSender,
     thread: &CoreThread,
 ) -> anyhow::Result<Result<OpenedDirectories, StorageFault>> {
-    let core = core.clone();
-    let notify = move |completion| core.deliver(Message::Event(Event::Disk(completion)));
+    let completions = core.for_disk();
+    let notify = move |completion| completions.send(completion);
     let opened = thread.run(move || directory::open(&options, notify)).await;
     opened.map_err(|_| anyhow!("Opening the log directories panicked, which is a bug"))
 }
