@@ -42,8 +42,8 @@ use tokio::task::AbortHandle;
 use self::access::Access;
 pub use self::metrics::exporter::RuleFile;
 pub use self::probe::Probe;
-use self::reader::Reader;
 pub use self::reader::Sources;
+use self::reader::{BackgroundWork, Reader};
 use self::routes::Service;
 pub use self::settings::{LISTENER, Settings};
 pub use self::substitute::{Shown, Substitute};
@@ -54,7 +54,7 @@ pub struct Server {
     /// The server's tokio runtime; `None` only while the server is dropped.
     runtime: Option<Runtime>,
     service: Arc<Service>,
-    maintenance: ArcSwapOption<AbortHandle>,
+    background_work: ArcSwapOption<AbortHandle>,
     url: String,
 }
 
@@ -88,7 +88,7 @@ pub fn start(
     let mut server = Server {
         runtime: Some(runtime),
         service: Arc::new(Service::new(Access::new(settings, security, token))),
-        maintenance: ArcSwapOption::empty(),
+        background_work: ArcSwapOption::empty(),
         url: String::new(),
     };
 
@@ -131,8 +131,8 @@ impl Server {
 
         if let Some(runtime) = &self.runtime {
             let acceptance = Arc::clone(&self.service.access.settings.acceptance);
-            let task = runtime.spawn(reader.maintain(acceptance)).abort_handle();
-            let old = self.maintenance.swap(Some(Arc::new(task)));
+            let task = BackgroundWork::spawn(runtime.handle(), reader, acceptance);
+            let old = self.background_work.swap(Some(Arc::new(task)));
             old.inspect(|task| task.abort());
         }
     }

@@ -14,7 +14,7 @@ use super::RuleFile;
 
 /// The name under which HTTPS has its own `ssl.*` keys: `listener.name.http.ssl.*`.
 pub const LISTENER: &str = "HTTP";
-const ANONYMOUS: &str = "kraftd.http.anonymous";
+const ANONYMOUS_ACCESS_CONFIG: &str = "kraftd.http.anonymous";
 
 /// How much a route reveals. Each level includes the preceding ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -205,7 +205,7 @@ impl Settings {
             (tls, findings) = (Some(loaded.0), loaded.1);
         }
 
-        let anonymous = match global.text(ANONYMOUS).as_deref() {
+        let anonymous = match global.text(ANONYMOUS_ACCESS_CONFIG).as_deref() {
             Some("all") => Level::All,
             Some("metrics") => Level::Metrics,
             None if exporter.is_some() => Level::Metrics,
@@ -216,7 +216,12 @@ impl Settings {
             let rule = "lets every client that reaches the port read the metadata, except secrets";
             let fix = "remove kraftd.http.anonymous, unless the network or a proxy restricts \
                 access";
-            findings.push(finding(Severity::Warning, ANONYMOUS, rule, fix));
+            findings.push(finding(
+                Severity::Warning,
+                ANONYMOUS_ACCESS_CONFIG,
+                rule,
+                fix,
+            ));
         }
 
         let cluster_name = global.text("kraftd.http.cluster.name");
@@ -224,7 +229,7 @@ impl Settings {
             hosts: own_hosts(config, &global, &address),
             address,
             anonymous,
-            is_opened_by_config: global.text(ANONYMOUS).as_deref() == Some("all"),
+            is_opened_by_config: global.text(ANONYMOUS_ACCESS_CONFIG).as_deref() == Some("all"),
             cluster_name: cluster_name.filter(|name| !name.is_empty()),
             assumed_rules: assumed_rules(&global),
             acceptance: acceptance?,

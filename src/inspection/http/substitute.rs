@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
-use super::reader::{Reader, Sources};
+use super::reader::{BackgroundWork, Reader, Sources};
 use super::routes::Service;
 
 /// The handle through which an observer that cannot follow the log shows the brokers' view.
@@ -19,7 +19,7 @@ pub struct Substitute {
 pub struct Shown {
     service: Arc<Service>,
     reader: Arc<Reader>,
-    maintenance: AbortHandle,
+    background_work: AbortHandle,
 }
 
 impl Substitute {
@@ -27,18 +27,18 @@ impl Substitute {
         let reader = Arc::new(Reader::new(sources));
         self.service.substitute.store(Some(Arc::clone(&reader)));
         let acceptance = Arc::clone(&self.service.access.settings.acceptance);
-        let task = self.runtime.spawn(Arc::clone(&reader).maintain(acceptance));
+        let task = BackgroundWork::spawn(&self.runtime, Arc::clone(&reader), acceptance);
         Shown {
             service: Arc::clone(&self.service),
             reader,
-            maintenance: task.abort_handle(),
+            background_work: task,
         }
     }
 }
 
 impl Drop for Shown {
     fn drop(&mut self) {
-        self.maintenance.abort();
+        self.background_work.abort();
         let own = Some(Arc::clone(&self.reader));
         self.service.substitute.compare_and_swap(&own, None);
         self.reader.live.recent().close();
