@@ -18,7 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, oneshot, wat
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use super::client::Peer;
-use super::closing::Closing;
+use super::closing::{AuthenticationFailure, Closing, InvalidInput, MemoryShortage, NormalEnd};
 use super::limits::ConnectionLimits;
 use super::limits::budget::{
     Budget, FREE_BYTES, HeavyWork, Reservation, Stall, Stalled, WaitError, wait_for,
@@ -90,7 +90,7 @@ struct Pipeline {
 }
 
 /// A request whose response is to be sent.
-struct Started<'a> {
+struct StartedRequest<'a> {
     response: PendingResponse,
     memory: Reservation,
     _slot: Option<SemaphorePermit<'a>>,
@@ -121,7 +121,7 @@ pub(crate) async fn serve<S: Service>(
         resume_at: Mutex::new(Instant::now()),
     };
     let (sender, responses) = unbounded_channel();
-    let requests = Requests {
+    let requests = RequestLoop {
         reader,
         buffer: BytesMut::new(),
         service,
@@ -146,14 +146,14 @@ pub(crate) async fn serve<S: Service>(
 }
 
 /// The loop that reads and starts requests.
-struct Requests<'a, S: Service, R> {
+struct RequestLoop<'a, S: Service, R> {
     reader: R,
     buffer: BytesMut,
     service: &'a S,
     limits: &'a ConnectionLimits,
     peer: &'a mut Peer,
     pipeline: &'a Pipeline,
-    responses: UnboundedSender<Started<'a>>,
+    responses: UnboundedSender<StartedRequest<'a>>,
     /// The last request has to be answered before the next one is read.
     blocks_next: bool,
     login_deadline: Instant,
@@ -162,7 +162,7 @@ struct Requests<'a, S: Service, R> {
 }
 
 /// A request that is being received.
-struct Incoming<'a> {
+struct IncomingRequest<'a> {
     budget: &'a Budget,
     memory: Reservation,
     /// Set while an incomplete or queued request holds memory.
@@ -170,7 +170,7 @@ struct Incoming<'a> {
     deadline: Instant,
 }
 
-impl Incoming<'_> {
+impl IncomingRequest<'_> {
     async fn grow(&mut self, bytes: usize) -> Result<(), WaitError> {
         let grown = self.budget.grow(&mut self.memory, bytes);
         wait_for(grown, self.deadline, self.stall.as_ref()).await?;
@@ -181,19 +181,15 @@ impl Incoming<'_> {
     }
 }
 
-fn quiet(reason: &str) -> Closing {
-    Closing::Quiet(reason.to_owned())
-}
-
-impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
+impl<'a, S: Service, R: AsyncRead + Unpin> RequestLoop<'a, S, R> {
     /// Returns why no more requests are read. The other loop ends after its last response.
     async fn run(mut self, mut stop: watch::Receiver<bool>) -> Result<Closing, Closing> {
         let mut stopped = pin!(async { drop(stop.wait_for(|stop| *stop).await) });
         loop {
             let next = tokio::select! {
                 biased;
-                () = &mut stopped => Err(quiet("the server is stopping")),
-                next = self.next() => next,
+                () = &mut stopped => Err(NormalEnd::ServerStopping.into()),
+                next = self.read_request() => next,
             };
             let ended = match next {
                 Ok((request, cost, memory)) => self.start(request, cost, memory).await.err(),
@@ -206,7 +202,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
     }
 
     /// Reads the next request, once the requests before it allow that.
-    async fn next(&mut self) -> Result<(S::Request, Cost, Reservation), Closing> {
+    async fn read_request(&mut self) -> Result<(S::Request, Cost, Reservation), Closing> {
         // After a request that blocks the next one, all earlier responses must have been sent.
         let slots = if self.blocks_next { IN_FLIGHT_MAX } else { 1 };
         let mut turn = pin!(self.pipeline.slots.acquire_many(slots));
@@ -228,7 +224,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         self.blocks_next = false;
 
         if self.buffer.is_empty() {
-            self.first_bytes().await?;
+            self.wait_for_first_bytes().await?;
         }
 
         // A throttled client waits before its next request gets memory.
@@ -237,7 +233,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         if resume_at > Instant::now() {
             let idle_max = limits.idle_max.unwrap_or(FOREVER);
             if timeout(idle_max, sleep_until(resume_at)).await.is_err() {
-                return Err(quiet("throttled for longer than connections.max.idle.ms"));
+                return Err(NormalEnd::ThrottledTooLong.into());
             }
         }
 
@@ -250,29 +246,26 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             deadline = deadline.min(self.login_deadline);
         }
 
-        let mut incoming = Incoming {
+        let mut incoming = IncomingRequest {
             budget: &limits.budget,
             memory: Reservation::default(),
             stall: None,
             deadline,
         };
-        let frame = self.frame(&mut incoming).await?;
+        let frame = self.read_frame(&mut incoming).await?;
         if frame.len() > FREE_BYTES {
             move_to(Threads::Bulk).await;
         }
         let (cost, request) = self.service.check(self.peer, frame)?;
 
-        incoming.grow(cost.bytes).await.map_err(|_| {
-            Closing::Garbage(format!(
-                "no memory for a request of {} bytes (queued.max.request.bytes)",
-                cost.bytes
-            ))
-        })?;
+        let bytes = cost.bytes;
+        let reserved = incoming.grow(bytes).await;
+        reserved.map_err(|_| MemoryShortage::NoneForRequest { bytes })?;
         Ok((request, cost, incoming.memory))
     }
 
     /// Waits for the first bytes of a request.
-    async fn first_bytes(&mut self) -> Result<(), Closing> {
+    async fn wait_for_first_bytes(&mut self) -> Result<(), Closing> {
         loop {
             let deadline = self.idle_deadline();
             if deadline <= Instant::now() {
@@ -297,10 +290,10 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         if let Some(link) = self.peer.link.take() {
             link.end(read.as_ref().err());
         }
-        Err(match read {
-            Ok(_) => quiet("the peer closed it"),
-            Err(error) => Closing::Quiet(error.to_string()),
-        })
+        match read {
+            Ok(_) => Err(NormalEnd::PeerClosed.into()),
+            Err(error) => Err(NormalEnd::Socket(error).into()),
+        }
     }
 
     /// The time at which the connection is closed if no request arrives.
@@ -324,33 +317,33 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
 
     fn idle_reason(&self) -> Closing {
         if self.peer.must_log_in() {
-            let seconds = LOGIN_TIME_MAX.as_secs();
-            Closing::Garbage(format!("not authenticated within {seconds} s"))
+            let limit = LOGIN_TIME_MAX;
+            AuthenticationFailure::SaslTimedOut { limit }.into()
         } else {
-            quiet("idle for too long")
+            NormalEnd::Idle.into()
         }
     }
 
     /// Reads the rest of a frame and returns it without its length.
-    async fn frame(&mut self, incoming: &mut Incoming<'_>) -> Result<Bytes, Closing> {
+    async fn read_frame(&mut self, incoming: &mut IncomingRequest<'_>) -> Result<Bytes, Closing> {
         loop {
             if let Some(frame) = self.take_frame()? {
                 return Ok(frame);
             }
 
             let received = self.buffer.len();
-            let late = |late: WaitError| {
-                Closing::Garbage(match late {
-                    WaitError::Evicted => format!(
-                        "incomplete request held buffer memory that other connections need, \
-                         {received} bytes received (queued.max.request.bytes)"
-                    ),
-                    WaitError::TimedOut => format!("incomplete request, {received} bytes received"),
-                })
+            let closing_for = |error: WaitError| -> Closing {
+                match error {
+                    WaitError::Evicted => MemoryShortage::IncompleteRequest { received }.into(),
+                    WaitError::TimedOut => InvalidInput::RequestTimedOut { received }.into(),
+                }
             };
 
             if received >= incoming.memory.bytes() {
-                incoming.grow(received + GROW_BYTES).await.map_err(late)?;
+                incoming
+                    .grow(received + GROW_BYTES)
+                    .await
+                    .map_err(closing_for)?;
             }
             let free = incoming.memory.bytes() - received;
             self.buffer.reserve(free.min(received.max(READ_BYTES_MIN)));
@@ -358,14 +351,10 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             let read = self.reader.read_buf(&mut self.buffer);
             let stall = incoming.stall.as_ref();
             let read = wait_for(read, incoming.deadline, stall).await;
-            match read.map_err(late)? {
-                Ok(0) => {
-                    return Err(Closing::Garbage(format!(
-                        "the peer closed it in the middle of a request, after {received} bytes"
-                    )));
-                }
+            match read.map_err(closing_for)? {
+                Ok(0) => return Err(InvalidInput::RequestCutOff { received }.into()),
                 Ok(_) => {}
-                Err(error) => return Err(Closing::Quiet(error.to_string())),
+                Err(error) => return Err(NormalEnd::Socket(error).into()),
             }
         }
     }
@@ -380,16 +369,16 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
             frame::request_length(&self.buffer, bytes_max)
         };
 
-        let key = if bytes_max == self.limits.frame_bytes_max {
+        let config = if bytes_max == self.limits.frame_bytes_max {
             "socket.request.max.bytes"
         } else {
             "sasl.server.max.receive.size"
         };
         let length = length.map_err(|fault| match fault {
-            frame::FrameFault::TooLarge { .. } => format!("{fault} ({key})"),
-            _ => fault.to_string(),
+            frame::FrameFault::TooLarge { .. } => InvalidInput::FrameTooLarge { fault, config },
+            _ => InvalidInput::Frame(fault),
         });
-        let Some(length) = length.map_err(Closing::Garbage)? else {
+        let Some(length) = length? else {
             return Ok(None);
         };
 
@@ -424,19 +413,15 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
         let budget = &self.limits.budget;
         // An earlier request may need this request's memory for its response. So this request can
         // be evicted while it waits for its turn.
-        let holds = memory.bytes() > FREE_BYTES;
-        let stall = holds.then(|| budget.stall(Stalled::Request));
+        let holds_memory = memory.bytes() > FREE_BYTES;
+        let stall = holds_memory.then(|| budget.stall(Stalled::Request));
 
         let deadline = Instant::now() + FOREVER;
         let turn = wait_for(budget.exclusive(work), deadline, stall.as_ref()).await;
-        let turn = turn.map_err(|_| {
-            let reason = "its queued request held buffer memory while other connections were \
-                 waiting for it (queued.max.request.bytes)";
-            Closing::Garbage(reason.to_owned())
-        })?;
+        let turn = turn.map_err(|_| MemoryShortage::QueuedRequest)?;
 
         if self.is_closed().await {
-            return Err(quiet("the peer closed it"));
+            return Err(NormalEnd::PeerClosed.into());
         }
         Ok(turn)
     }
@@ -485,7 +470,7 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
 
         self.blocks_next = cost.blocks_next;
         // Without a receiver the connection has ended.
-        let _ = self.responses.send(Started {
+        let _ = self.responses.send(StartedRequest {
             response,
             memory,
             _slot: slot,
@@ -511,7 +496,9 @@ impl<'a, S: Service, R: AsyncRead + Unpin> Requests<'a, S, R> {
 /// Receives the next started request without registering a waker. That works because the same task
 /// polls the request loop just before. A task that wakes itself would make the runtime wake another
 /// thread, for every request.
-async fn next_started<'a>(started: &mut UnboundedReceiver<Started<'a>>) -> Option<Started<'a>> {
+async fn next_started<'a>(
+    started: &mut UnboundedReceiver<StartedRequest<'a>>,
+) -> Option<StartedRequest<'a>> {
     poll_fn(|_| match started.try_recv() {
         Err(TryRecvError::Empty) => Poll::Pending,
         received => Poll::Ready(received.ok()),
@@ -522,7 +509,7 @@ async fn next_started<'a>(started: &mut UnboundedReceiver<Started<'a>>) -> Optio
 /// Sends the responses in order.
 async fn send_responses(
     writer: &mut impl Writer,
-    mut started: UnboundedReceiver<Started<'_>>,
+    mut started: UnboundedReceiver<StartedRequest<'_>>,
     limits: &ConnectionLimits,
     pipeline: &Pipeline,
 ) -> Result<(), Closing> {
@@ -531,8 +518,8 @@ async fn send_responses(
         sending::send(writer, &mut response, &request.memory, limits).await?;
         drop((response.memory, response.voter_share));
 
-        if let Some(reason) = response.then_close {
-            return Err(Closing::Garbage(reason));
+        if let Some(failure) = response.then_close {
+            return Err(Closing::NotAuthenticated(*failure));
         }
 
         let resume_at = Instant::now() + Duration::from_millis(response.mute_ms.into());

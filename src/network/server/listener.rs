@@ -14,7 +14,7 @@ use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout};
 
 use super::client::{ClientInfo, Peer};
-use super::closing::{Closing, Warnings};
+use super::closing::{AuthenticationFailure, Closing, NormalEnd, Warnings};
 use super::connection::{self, Service};
 use super::limits::{Admission, ConnectionLimits, Limits, ListenerLimits, Rate, Slot, Slots};
 use super::login::LoginState;
@@ -273,7 +273,8 @@ async fn serve_connection<S: Service>(
     };
 
     match closing {
-        Closing::Garbage(reason) => {
+        Closing::InvalidInput(_) | Closing::NoMemory(_) | Closing::NotAuthenticated(_) => {
+            let reason = closing.to_string();
             peer.refuse(stage, &reason);
             let reason = match &peer.client {
                 client if *client == ClientInfo::default() => reason,
@@ -281,7 +282,7 @@ async fn serve_connection<S: Service>(
             };
             shared.warnings.warn(peer.address, &peer.listener, &reason);
         }
-        Closing::Quiet(reason) => tracing::debug!(
+        Closing::Normal(reason) => tracing::debug!(
             "connection from {} on listener {} ({}) ended: {reason}",
             peer.address,
             peer.listener,
@@ -306,26 +307,22 @@ async fn handshake(
         // Monitoring only checks that the port is open, and ends with a close or a reset.
         let mut first = [0];
         if !matches!(stream.peek(&mut first).await, Ok(1)) {
-            let why = "the peer closed it before the TLS handshake";
-            return Err(Closing::Quiet(why.to_owned()));
+            return Err(Closing::Normal(NormalEnd::PeerClosedBeforeTls));
         }
         let accepted = tls.accept(stream).await;
         // Some health checks send a line of text, which is no failed authentication.
         if accepted.is_err() && CLIENT_FIRST_BYTES.contains(&first[0]) {
             METRICS.count_failed_login();
         }
-        accepted.map_err(|error| Closing::Garbage(error.to_string()))
+        accepted.map_err(|error| AuthenticationFailure::Tls(Box::new(error)).into())
     };
 
     let accepted = tokio::select! {
         accepted = timeout(HANDSHAKE_TIME_MAX, accept) => accepted,
-        _ = stop.wait_for(|stop| *stop) => {
-            return Err(Closing::Quiet("the server is stopping".to_owned()));
-        }
+        _ = stop.wait_for(|stop| *stop) => return Err(NormalEnd::ServerStopping.into()),
     };
-    let (stream, principal) = accepted.map_err(|_| {
-        let seconds = HANDSHAKE_TIME_MAX.as_secs();
-        Closing::Garbage(format!("no TLS handshake within {seconds} s"))
+    let (stream, principal) = accepted.map_err(|_| AuthenticationFailure::TlsTimedOut {
+        limit: HANDSHAKE_TIME_MAX,
     })??;
 
     peer.certificate = tls.client_certificate(&stream);
@@ -370,8 +367,10 @@ pub(super) mod tests {
 
     use super::*;
     use crate::server::OpenFiles;
+    use crate::server::closing::InvalidInput;
     use crate::server::connection::{Cost, Response};
     use crate::server::limits::budget::Budget;
+    use crate::wire::frame::FrameFault;
     use kraftd_config::SecurityProtocol;
 
     /// Responds with the frame itself; panics when it starts with `p`.
@@ -382,7 +381,7 @@ pub(super) mod tests {
 
         fn admit(&self, _: &Peer, header: &[u8]) -> Result<(), Closing> {
             match header[0] {
-                b'?' => Err(Closing::Garbage("unknown".to_owned())),
+                b'?' => Err(InvalidInput::Frame(FrameFault::Http).into()),
                 _ => Ok(()),
             }
         }

@@ -14,21 +14,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kraftd_core::types::{OneLine, Principal, Timestamp, quote};
+use kraftd_core::types::{OneLine, Principal, Timestamp};
 use tokio::time::Instant;
 
-use super::closing::Closing;
-use crate::wire::api_table;
+use super::closing::{AuthenticationFailure, Closing, NormalEnd};
 use crate::wire::frame::API_VERSIONS_KEY;
 use kraftd_security::auth::{
     Login, LoginError, Mechanisms, ScramLogin, ServerExchange, ServerStep,
 };
 use kraftd_security::transport::{aside, wall_clock};
 
-/// The API key of SaslHandshake.
-pub(crate) const HANDSHAKE_KEY: i16 = 17;
-/// The API key of SaslAuthenticate.
-pub(crate) const AUTHENTICATE_KEY: i16 = 36;
+const SASL_HANDSHAKE_API_KEY: i16 = 17;
+pub(crate) const SASL_AUTHENTICATE_API_KEY: i16 = 36;
 /// The shortest time between two re-authentications of a connection, as in Java.
 const REAUTH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
@@ -48,7 +45,7 @@ pub(crate) struct LoginState {
     /// The last successful login.
     session: Option<Session>,
     /// When the client last started a re-authentication.
-    repeated: Option<Instant>,
+    last_reauthentication: Option<Instant>,
 }
 
 enum Phase {
@@ -74,7 +71,7 @@ struct Session {
 }
 
 /// The result of processing one SASL token of the client.
-pub(crate) enum Outcome {
+pub(crate) enum TokenOutcome {
     /// The exchange continues.
     Challenge(Vec<u8>),
     /// Logged in: the last token and the length of the session in milliseconds, 0 for no limit.
@@ -84,7 +81,7 @@ pub(crate) enum Outcome {
         /// The error message for the client, in Kafka's words.
         message: String,
         /// The reason for the failure, for the log.
-        reason: String,
+        reason: AuthenticationFailure,
     },
 }
 
@@ -105,7 +102,7 @@ impl LoginState {
             sasl,
             phase: Phase::Start,
             session: None,
-            repeated: None,
+            last_reauthentication: None,
         }
     }
 
@@ -136,18 +133,17 @@ impl LoginState {
     /// Whether the phase allows a request. Errors close the connection without a response.
     pub(crate) fn admit(&self, key: i16) -> Result<(), Closing> {
         match &self.phase {
-            Phase::Start if matches!(key, API_VERSIONS_KEY | HANDSHAKE_KEY) => Ok(()),
-            Phase::VersionsKnown if key == HANDSHAKE_KEY => Ok(()),
-            Phase::Start | Phase::VersionsKnown => Err(Closing::Garbage(format!(
-                "{} before authentication (this listener expects SaslHandshake)",
-                api_table::name(key)
-            ))),
+            Phase::Start if matches!(key, API_VERSIONS_KEY | SASL_HANDSHAKE_API_KEY) => Ok(()),
+            Phase::VersionsKnown if key == SASL_HANDSHAKE_API_KEY => Ok(()),
+            Phase::Start | Phase::VersionsKnown => {
+                Err(AuthenticationFailure::RequestBeforeHandshake { api_key: key }.into())
+            }
             Phase::Exchange(_) => Ok(()),
             Phase::LoggedIn => {
                 let ends = self.session.as_ref().and_then(|session| session.ends);
-                if key != HANDSHAKE_KEY && ends.is_some_and(|ends| Instant::now() >= ends) {
-                    let what = "the SASL session expired and the client did not re-authenticate";
-                    return Err(Closing::Quiet(what.to_owned()));
+                if key != SASL_HANDSHAKE_API_KEY && ends.is_some_and(|ends| Instant::now() >= ends)
+                {
+                    return Err(NormalEnd::SessionExpired.into());
                 }
                 Ok(())
             }
@@ -165,12 +161,12 @@ impl LoginState {
     pub(crate) fn handshake(&mut self, mechanism: &str, version: i16) -> Handshake {
         if let Some(session) = &self.session {
             let too_soon = self
-                .repeated
+                .last_reauthentication
                 .is_some_and(|last| last.elapsed() < REAUTH_INTERVAL_MIN);
             if session.ends.is_none() || too_soon || self.in_exchange() {
                 return Handshake::NotNow;
             }
-            self.repeated = Some(Instant::now());
+            self.last_reauthentication = Some(Instant::now());
         }
 
         let Some(exchange) = self.sasl.mechanisms.start(mechanism) else {
@@ -185,15 +181,17 @@ impl LoginState {
     }
 
     /// Processes a token of the client. Errors close the connection without a response.
-    pub(crate) async fn token(&mut self, token: Bytes) -> Result<Outcome, Closing> {
+    pub(crate) async fn token(
+        &mut self,
+        token: Bytes,
+    ) -> Result<TokenOutcome, AuthenticationFailure> {
         let Phase::Exchange(mut exchange) = mem::replace(&mut self.phase, Phase::Start) else {
-            return Err(Closing::Garbage("SASL token without a handshake".into()));
+            return Err(AuthenticationFailure::TokenWithoutHandshake);
         };
         let before = self.session.as_ref();
         if before.is_some_and(|session| session.mechanism != exchange.mechanism) {
             self.phase = Phase::Exchange(exchange);
-            let what = "the client changed the SASL mechanism during re-authentication";
-            return Err(Closing::Garbage(what.to_owned()));
+            return Err(AuthenticationFailure::MechanismChanged);
         }
 
         let now = wall_clock();
@@ -203,36 +201,35 @@ impl LoginState {
         self.phase = Phase::Exchange(exchange);
 
         match step {
-            Ok(ServerStep::Challenge(token)) => Ok(Outcome::Challenge(token)),
+            Ok(ServerStep::Challenge(token)) => Ok(TokenOutcome::Challenge(token)),
             Ok(ServerStep::Done(token, login)) => match before {
-                Some(session) if session.principal != login.principal => Ok(Outcome::Failed {
+                Some(session) if session.principal != login.principal => Ok(TokenOutcome::Failed {
                     message: format!(
                         "Cannot change principals during re-authentication from {}: {}",
                         java_name(&session.principal),
                         java_name(&login.principal)
                     ),
-                    reason: format!(
-                        "{} tried to re-authenticate as {}",
-                        quote(&session.principal.to_string()),
-                        quote(&login.principal.to_string())
-                    ),
+                    reason: AuthenticationFailure::PrincipalChanged {
+                        old: Box::new(session.principal.clone()),
+                        new: Box::new(login.principal),
+                    },
                 }),
                 _ => {
-                    let lifetime = self.establish(mechanism, login, now);
-                    Ok(Outcome::Done(token, lifetime))
+                    let lifetime = self.start_session(mechanism, login, now);
+                    Ok(TokenOutcome::Done(token, lifetime))
                 }
             },
-            Err(LoginError { message, reason }) => Ok(Outcome::Failed {
+            Err(LoginError { message, reason }) => Ok(TokenOutcome::Failed {
                 message: message.unwrap_or_else(|| {
                     format!(
                         "Authentication failed during authentication due to invalid credentials \
                          with SASL mechanism {mechanism}"
                     )
                 }),
-                reason: format!(
-                    "authentication with {mechanism} failed: {}",
-                    OneLine(&reason.to_string())
-                ),
+                reason: AuthenticationFailure::Rejected {
+                    mechanism,
+                    reason: reason.to_string(),
+                },
             }),
         }
     }
@@ -248,7 +245,7 @@ impl LoginState {
     }
 
     /// Starts a session and returns its length in milliseconds, 0 for no limit.
-    fn establish(&mut self, mechanism: String, login: Login, now: Timestamp) -> i64 {
+    fn start_session(&mut self, mechanism: String, login: Login, now: Timestamp) -> i64 {
         let configured = self.sasl.mechanisms.session_ms_max(&mechanism);
         let configured = configured.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX));
         let credential = login.expires_at.map(|end| (end.0 - now.0).max(0));

@@ -13,7 +13,7 @@ use tokio::net::{TcpStream, tcp};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use super::closing::Closing;
+use super::closing::{AuthenticationFailure, Closing, MemoryShortage, NormalEnd};
 use super::limits::ConnectionLimits;
 use super::limits::budget::{FREE_BYTES, Reservation, Stalled, WaitError, wait_for};
 use kraftd_storage::threads::FilePart;
@@ -39,7 +39,7 @@ pub(crate) struct ResponseFrame {
     /// The share of the voter that gets this response. It takes the place of `memory`.
     pub(crate) voter_share: Option<OwnedSemaphorePermit>,
     /// If set, the connection is closed after this response, for this reason.
-    pub(crate) then_close: Option<String>,
+    pub(crate) then_close: Option<Box<AuthenticationFailure>>,
 }
 
 impl From<Bytes> for ResponseFrame {
@@ -122,19 +122,16 @@ pub(super) async fn send(
         late = late => late,
     };
     match written {
-        Ok(written) => written.map_err(|error| Closing::Quiet(error.to_string())),
-        Err(WaitError::TimedOut) => Err(Closing::Quiet(
-            "the peer is not reading its responses".to_owned(),
-        )),
-        Err(WaitError::Evicted) if is_download => Err(Closing::Garbage(format!(
-            "the peer reads {payload_bytes} bytes of metadata at less than 1 MB/s, and other \
-             downloads need memory"
-        ))),
-        Err(WaitError::Evicted) => Err(Closing::Garbage(format!(
-            "the peer is not reading a response of {} bytes, and other connections need memory \
-             (queued.max.request.bytes)",
-            response.bytes.len()
-        ))),
+        Ok(written) => written.map_err(|error| NormalEnd::Socket(error).into()),
+        Err(WaitError::TimedOut) => Err(NormalEnd::ResponsesNotRead.into()),
+        Err(WaitError::Evicted) if is_download => {
+            let bytes = payload_bytes;
+            Err(MemoryShortage::SlowDownload { bytes }.into())
+        }
+        Err(WaitError::Evicted) => {
+            let bytes = response.bytes.len();
+            Err(MemoryShortage::UnreadResponse { bytes }.into())
+        }
     }
 }
 

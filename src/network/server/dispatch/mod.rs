@@ -19,7 +19,7 @@ pub(crate) use self::fetches::Fetches;
 use self::log_levels::LogLevels;
 use self::responder::{Responder, reject_envelope};
 use super::client::Peer;
-use super::closing::Closing;
+use super::closing::{AuthenticationFailure, Closing, InvalidInput};
 use super::connection::{Cost, Response, Service};
 use super::core::{Core, Request};
 use super::limits::budget::{Budget, FREE_BYTES, HeavyWork};
@@ -65,33 +65,27 @@ pub(crate) enum CheckedFrame {
     UnsupportedVersion(&'static Api, HeaderStart),
 }
 
-fn garbage(reason: impl ToString) -> Closing {
-    Closing::Garbage(reason.to_string())
-}
-
-fn invalid_body(api: &Api, version: i16, reason: &dyn std::fmt::Display) -> Closing {
-    garbage(format!("invalid body of {} v{version}: {reason}", api.name))
+fn invalid_body(api: &Api, version: i16, reason: impl Into<anyhow::Error>) -> InvalidInput {
+    InvalidInput::Body {
+        api: api.name,
+        version,
+        reason: reason.into(),
+    }
 }
 
 /// The API of a request. ApiVersions has a response in every version.
 fn served_api(header: HeaderStart) -> Result<&'static Api, Closing> {
-    let key = header.api_key;
+    let api_key = header.api_key;
     let version = header.version;
-    let Some(api) = api_table::find(key) else {
-        let name = api_table::name(key);
-        return Err(garbage(format!(
-            "controllers do not serve {name} (version {version}); most clients must connect to a \
-             broker"
-        )));
-    };
+    let api = api_table::find(api_key).ok_or(InvalidInput::UnsupportedApi { api_key, version })?;
 
-    if !api.serves(version) && key != API_VERSIONS_KEY {
-        let name = api.name;
-        let min = api.served_min;
-        let max = api.max;
-        return Err(garbage(format!(
-            "unsupported version {version} of {name} ({min} to {max})"
-        )));
+    if !api.serves(version) && api_key != API_VERSIONS_KEY {
+        return Err(Closing::InvalidInput(InvalidInput::UnsupportedVersion {
+            api: api.name,
+            version,
+            min: api.served_min,
+            max: api.max,
+        }));
     }
     Ok(api)
 }
@@ -100,7 +94,7 @@ impl Service for Dispatch {
     type Request = CheckedFrame;
 
     fn admit(&self, peer: &Peer, mut header: &[u8]) -> Result<(), Closing> {
-        let header = HeaderStart::parse(&mut header).map_err(garbage)?;
+        let header = HeaderStart::parse(&mut header).map_err(InvalidInput::HeaderStart)?;
         if let Some(login) = &peer.login {
             login.admit(header.api_key)?;
         }
@@ -119,7 +113,7 @@ impl Service for Dispatch {
             return Ok((cost, CheckedFrame::Token(body)));
         }
 
-        let header = HeaderStart::parse(&mut body).map_err(garbage)?;
+        let header = HeaderStart::parse(&mut body).map_err(InvalidInput::HeaderStart)?;
         let api = served_api(header)?;
         let version = header.version;
         let correlation_id = header.correlation_id;
@@ -127,10 +121,15 @@ impl Service for Dispatch {
             return Ok((cost, CheckedFrame::UnsupportedVersion(api, header)));
         }
 
-        let client_id = frame::parse_header_rest(&mut body, api.is_flexible(version))
-            .map_err(|fault| garbage(format!("invalid header of {}: {fault}", api.name)))?;
+        let client_id =
+            frame::parse_header_rest(&mut body, api.is_flexible(version)).map_err(|fault| {
+                InvalidInput::Header {
+                    api: api.name,
+                    fault,
+                }
+            })?;
         let checked = api.check(&body, version);
-        let checked = checked.map_err(|error| invalid_body(api, version, &error))?;
+        let checked = checked.map_err(|error| invalid_body(api, version, error))?;
         let mut decoded = checked.as_ref().map_or(0, |body| body.size().decoded_bytes);
         if api.is_envelope() {
             decoded += envelope::inner_bytes(&body);
@@ -138,10 +137,7 @@ impl Service for Dispatch {
 
         // The requests that are allowed before authentication have no long lists.
         if peer.must_log_in() && 2 * decoded > FREE_BYTES {
-            return Err(garbage(format!(
-                "{} has too many items for a request before authentication",
-                api.name
-            )));
+            return Err(AuthenticationFailure::TooManyItems { api: api.name }.into());
         }
 
         // The response may repeat each item.
@@ -184,10 +180,10 @@ impl Service for Dispatch {
         let version = request.version;
         let meta = self.meta(peer, &request, peer.principal.clone(), peer.address.ip());
         let decoded = decode(request, None, &meta);
-        let (responder, call) = decoded.map_err(|error| invalid_body(api, version, &error))?;
+        let (responder, call) = decoded.map_err(|error| invalid_body(api, version, error))?;
 
         if let Some(login) = peer.login.as_ref().filter(|login| login.in_exchange())
-            && api.key != login::AUTHENTICATE_KEY
+            && api.key != login::SASL_AUTHENTICATE_API_KEY
         {
             return Ok(sasl::refuse_during_exchange(login, &responder));
         }
@@ -214,7 +210,7 @@ impl Service for Dispatch {
                 Ok(sasl::handshake(peer, &responder, &request))
             }
             Call::Local(Local::SaslAuthenticate(request)) => {
-                sasl::authenticate(peer, &responder, &request).await
+                Ok(sasl::authenticate(peer, &responder, &request).await)
             }
             Call::Local(local) => Ok(Response::Ready(
                 self.respond(peer, &responder, &meta, local),

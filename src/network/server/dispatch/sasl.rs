@@ -7,43 +7,48 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use kraftd_core::types::ErrorCode;
 use kraftd_core::types::report::Stage;
-use kraftd_core::types::{ErrorCode, quote};
 
 use super::responder::Responder;
 use crate::server::client::Peer;
-use crate::server::closing::Closing;
+use crate::server::closing::{AuthenticationFailure, Closing};
 use crate::server::connection::Response;
-use crate::server::login::{Handshake, LoginState, Outcome, log_success};
+use crate::server::login::{Handshake, LoginState, TokenOutcome, log_success};
 use crate::server::metrics::METRICS;
 use crate::server::sending::ResponseFrame;
 
 /// Responds late to a failed login, so that passwords cannot be tried quickly, and closes.
-fn refuse(delay: Duration, frame: Bytes, reason: String) -> Response {
+fn respond_late_and_close(
+    delay: Duration,
+    frame: Bytes,
+    reason: AuthenticationFailure,
+) -> Response {
     METRICS.count_failed_login();
     Response::Pending(Box::pin(async move {
         tokio::time::sleep(delay).await;
         Ok(ResponseFrame {
-            then_close: Some(reason),
+            then_close: Some(Box::new(reason)),
             ..ResponseFrame::from(frame)
         })
     }))
 }
 
 /// Closes the connection after a delay, without a response.
-fn close(delay: Duration, reason: String) -> Response {
+fn close_late(delay: Duration, reason: AuthenticationFailure) -> Response {
     METRICS.count_failed_login();
     Response::Pending(Box::pin(async move {
         tokio::time::sleep(delay).await;
-        Err(Closing::Garbage(reason))
+        Err(reason.into())
     }))
 }
 
 /// Rejects other requests between SaslHandshake and the end of the login.
 pub(super) fn refuse_during_exchange(login: &LoginState, responder: &Responder) -> Response {
     let frame = responder.reject(&ErrorCode::IllegalSaslState.into());
-    let reason = format!("{} instead of SaslAuthenticate", responder.api.name);
-    refuse(login.sasl().failure_delay, frame, reason)
+    let api = responder.api.name;
+    let reason = AuthenticationFailure::RequestDuringExchange { api };
+    respond_late_and_close(login.sasl().failure_delay, frame, reason)
 }
 
 /// Handles SaslHandshake, in which the client names its mechanism.
@@ -70,25 +75,23 @@ pub(super) fn handshake(
     match outcome {
         Handshake::Accepted => Response::Ready(answer(ErrorCode::None, names)),
         Handshake::NotNow => Response::Ready(answer(ErrorCode::IllegalSaslState, &[])),
-        Handshake::UnknownMechanism => refuse(
+        Handshake::UnknownMechanism => respond_late_and_close(
             login.sasl().failure_delay,
             answer(ErrorCode::UnsupportedSaslMechanism, names),
-            format!(
-                "unsupported SASL mechanism {}, this listener offers {}",
-                quote(&request.mechanism),
-                names.join(", ")
-            ),
+            AuthenticationFailure::UnsupportedMechanism {
+                requested: request.mechanism.to_string(),
+                offered: names.to_vec(),
+            },
         ),
     }
 }
 
-/// Handles SaslAuthenticate, which carries one token of the exchange. Errors close the connection
-/// without a response.
+/// Handles SaslAuthenticate, which carries one token of the exchange.
 pub(super) async fn authenticate(
     peer: &mut Peer,
     responder: &Responder,
     request: &SaslAuthenticateRequest,
-) -> Result<Response, Closing> {
+) -> Response {
     let respond = |code: ErrorCode, message: &str, token: Vec<u8>, lifetime: i64| {
         let response = SaslAuthenticateResponse::default()
             .with_error_code(code.code())
@@ -101,44 +104,43 @@ pub(super) async fn authenticate(
     let Some(login) = peer.login.as_mut().filter(|login| login.in_exchange()) else {
         let text = "SaslAuthenticate request received after successful authentication";
         let answer = respond(ErrorCode::IllegalSaslState, text, Vec::new(), 0);
-        return Ok(Response::Ready(answer));
+        return Response::Ready(answer);
     };
     let delay = login.sasl().failure_delay;
     let outcome = match login.token(request.auth_bytes.clone()).await {
         Ok(outcome) => outcome,
-        Err(Closing::Garbage(reason)) => return Ok(close(delay, reason)),
-        Err(quiet) => return Err(quiet),
+        Err(reason) => return close_late(delay, reason),
     };
 
-    Ok(match outcome {
-        Outcome::Challenge(token) => Response::Ready(respond(ErrorCode::None, "", token, 0)),
-        Outcome::Done(token, lifetime) => {
-            finish(peer);
+    match outcome {
+        TokenOutcome::Challenge(token) => Response::Ready(respond(ErrorCode::None, "", token, 0)),
+        TokenOutcome::Done(token, lifetime) => {
+            adopt_principal(peer);
             Response::Ready(respond(ErrorCode::None, "", token, lifetime))
         }
-        Outcome::Failed { message, reason } => {
+        TokenOutcome::Failed { message, reason } => {
             let code = ErrorCode::SaslAuthenticationFailed;
-            refuse(delay, respond(code, &message, Vec::new(), 0), reason)
+            respond_late_and_close(delay, respond(code, &message, Vec::new(), 0), reason)
         }
-    })
+    }
 }
 
 /// Handles a bare token, as clients send it after SaslHandshake v0. Errors and failed
 /// authentications close the connection without a response.
 pub(super) async fn raw_token(peer: &mut Peer, token: Bytes) -> Result<Response, Closing> {
     let Some(login) = &mut peer.login else {
-        return Err(Closing::Garbage("SASL token without a handshake".into()));
+        return Err(AuthenticationFailure::TokenWithoutHandshake.into());
     };
     let delay = login.sasl().failure_delay;
     let outcome = login.token(token).await?;
 
     let token = match outcome {
-        Outcome::Challenge(token) => token,
-        Outcome::Done(token, _) => {
-            finish(peer);
+        TokenOutcome::Challenge(token) => token,
+        TokenOutcome::Done(token, _) => {
+            adopt_principal(peer);
             token
         }
-        Outcome::Failed { reason, .. } => return Ok(close(delay, reason)),
+        TokenOutcome::Failed { reason, .. } => return Ok(close_late(delay, reason)),
     };
 
     let mut frame = BytesMut::with_capacity(4 + token.len());
@@ -148,7 +150,7 @@ pub(super) async fn raw_token(peer: &mut Peer, token: Bytes) -> Result<Response,
 }
 
 /// Uses the principal of the login for later requests.
-fn finish(peer: &mut Peer) {
+fn adopt_principal(peer: &mut Peer) {
     if let Some(login) = &peer.login {
         log_success(peer.address, &peer.listener, login);
         if let Some(principal) = login.principal() {

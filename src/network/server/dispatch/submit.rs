@@ -9,7 +9,7 @@ use tokio::sync::oneshot::Receiver;
 use tokio::time::{Instant, sleep};
 
 use super::responder::Responder;
-use crate::server::closing::Closing;
+use crate::server::closing::{Closing, NormalEnd};
 use crate::server::connection::Response;
 use crate::server::core::{Answer, Busy, Core, Request};
 use crate::server::limits::budget::Budget;
@@ -78,8 +78,9 @@ pub(super) async fn enqueue(
 
 /// Waits for the core's answer.
 pub(super) async fn received(answer: Receiver<Answer>) -> Result<Answer, Closing> {
-    let stopped = |_| Closing::Quiet("the controller has stopped".to_owned());
-    answer.await.map_err(stopped)
+    answer
+        .await
+        .map_err(|_| NormalEnd::ControllerStopped.into())
 }
 
 /// Encodes the core's answer. A list of reassignments can be much larger than its request, and gets

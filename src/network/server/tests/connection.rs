@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::server::client::{ClientInfo, Peer};
-use crate::server::closing::Closing;
+use crate::server::closing::{Closing, InvalidInput, NormalEnd};
 use crate::server::connection::*;
 use crate::server::limits::ConnectionLimits;
 use crate::server::limits::budget::{Budget, HeavyWork};
@@ -54,7 +54,11 @@ impl Service for Arc<Fake> {
 
     fn admit(&self, _: &Peer, header: &[u8]) -> Result<(), Closing> {
         match key(header) {
-            UNKNOWN => Err(Closing::Garbage("unknown API".to_owned())),
+            UNKNOWN => Err(InvalidInput::UnsupportedApi {
+                api_key: 999,
+                version: 0,
+            }
+            .into()),
             _ => Ok(()),
         }
     }
@@ -220,7 +224,7 @@ async fn request_above_the_limit_is_reported_with_its_key() {
     let mut at = harness(|limits| limits.frame_bytes_max = 128);
     at.send(&129_i32.to_be_bytes()).await;
     let words = "129 bytes, above the limit of 128 (socket.request.max.bytes)";
-    assert_garbage(&at.task.await.unwrap(), words);
+    assert_invalid(&at.task.await.unwrap(), words);
 }
 
 #[tokio::test]
@@ -301,7 +305,7 @@ async fn announced_length_alone_reserves_nothing() {
     at.send(&request(ECHO, 1, 1_000_000)[..1000]).await;
     at.client.shutdown().await.unwrap();
     assert_eq!(at.budget.free_bytes(), all);
-    assert_garbage(&at.ended().await, "in the middle of a request");
+    assert_invalid(&at.ended().await, "in the middle of a request");
 }
 
 #[tokio::test]
@@ -321,7 +325,7 @@ async fn request_without_memory_is_closed_after_a_timeout() {
     let mut at = harness(|limits| limits.frame_time_max = Duration::from_millis(20));
     let _all = at.budget.try_reserve(usize::MAX).unwrap();
     at.send(&request(HEAVY, 1, 0)).await;
-    assert_garbage(&at.ended().await, "no memory");
+    assert_no_memory(&at.ended().await, "no memory");
 }
 
 /// A budget that evicts early.
@@ -336,9 +340,14 @@ fn with(budget: &Budget) -> Harness {
     harness(|limits| limits.budget = budget.clone())
 }
 
-fn assert_garbage(closing: &Closing, words: &str) {
-    let is_expected = matches!(closing, Closing::Garbage(reason) if reason.contains(words));
-    assert!(is_expected, "{closing:?}");
+fn assert_invalid(closing: &Closing, words: &str) {
+    assert!(matches!(closing, Closing::InvalidInput(_)), "{closing:?}");
+    assert!(closing.to_string().contains(words), "{closing}");
+}
+
+fn assert_no_memory(closing: &Closing, words: &str) {
+    assert!(matches!(closing, Closing::NoMemory(_)), "{closing:?}");
+    assert!(closing.to_string().contains(words), "{closing}");
 }
 
 #[tokio::test]
@@ -352,7 +361,7 @@ async fn incomplete_request_is_evicted_when_others_need_its_memory() {
     let mut other = with(&budget);
     other.send(&request(ECHO, 2, 500_000)).await;
     assert_eq!(other.next().await, 2);
-    assert_garbage(&stalled.ended().await, "held buffer memory");
+    assert_no_memory(&stalled.ended().await, "held buffer memory");
 }
 
 #[tokio::test]
@@ -369,7 +378,7 @@ async fn unread_response_is_evicted_when_others_need_its_memory() {
         let mut other = with(&budget);
         other.send(&request(key, 2, 500_000)).await;
         assert_eq!(other.next().await, 2);
-        assert_garbage(&stalled.task.await.unwrap(), "is not reading a response");
+        assert_no_memory(&stalled.task.await.unwrap(), "is not reading a response");
     }
 }
 
@@ -417,7 +426,7 @@ async fn heavy_work_runs_one_at_a_time_and_other_requests_pass() {
     assert_eq!(heavy.next().await, 1);
     // Nothing is computed for a client that has disconnected.
     let fake = Arc::clone(&gone.fake);
-    assert!(matches!(gone.ended().await, Closing::Quiet(_)));
+    assert!(matches!(gone.ended().await, Closing::Normal(_)));
     assert_eq!(fake.started.load(Ordering::SeqCst), 0);
 }
 
@@ -453,11 +462,11 @@ async fn invalid_input_is_named() {
             "TLS handshake on a plaintext listener",
         ),
         (vec![0x7f, 0xff, 0xff, 0xff], "frame of 2147483647 bytes"),
-        (request(UNKNOWN, 1, 1_000_000)[..12].to_vec(), "unknown API"),
+        (request(UNKNOWN, 1, 1_000_000)[..12].to_vec(), "API 999"),
     ] {
         let mut at = harness(|_| {});
         at.send(&bytes).await;
-        assert_garbage(&at.ended().await, reason);
+        assert_invalid(&at.ended().await, reason);
     }
 }
 
@@ -471,7 +480,10 @@ async fn pending_responses_are_sent_before_a_stop() {
     at.finish(1);
     assert_eq!(at.next().await, 1);
     assert_eq!(at.fake.started.load(Ordering::SeqCst), 1);
-    assert!(matches!(at.ended().await, Closing::Quiet(_)));
+    assert!(matches!(
+        at.ended().await,
+        Closing::Normal(NormalEnd::ServerStopping)
+    ));
 }
 
 #[tokio::test]
@@ -482,7 +494,10 @@ async fn pending_responses_are_sent_to_a_half_closed_connection() {
     at.client.shutdown().await.unwrap();
     at.finish(1);
     assert_eq!(at.next().await, 1);
-    assert!(matches!(at.ended().await, Closing::Quiet(why) if why.contains("peer closed")));
+    assert!(matches!(
+        at.ended().await,
+        Closing::Normal(NormalEnd::PeerClosed)
+    ));
 }
 
 #[tokio::test]
@@ -492,7 +507,10 @@ async fn idle_connection_is_closed_and_a_working_one_is_not() {
     working.send(&request(PENDING, 1, 0)).await;
     working.started(1).await;
     let idle = harness(short);
-    assert!(matches!(idle.ended().await, Closing::Quiet(why) if why.contains("idle")));
+    assert!(matches!(
+        idle.ended().await,
+        Closing::Normal(NormalEnd::Idle)
+    ));
     working.finish(1);
     assert_eq!(working.next().await, 1);
 }
@@ -501,7 +519,7 @@ async fn idle_connection_is_closed_and_a_working_one_is_not() {
 async fn incomplete_request_is_closed_after_a_timeout() {
     let mut at = harness(|limits| limits.frame_time_max = Duration::from_millis(20));
     at.send(&request(ECHO, 1, 50)[..30]).await;
-    assert_garbage(&at.ended().await, "incomplete request, 30 bytes received");
+    assert_invalid(&at.ended().await, "incomplete request, 30 bytes received");
 }
 
 #[test]

@@ -88,7 +88,10 @@ async fn reader_that_pins_the_budget_is_evicted_only_after_the_time_for_its_part
     let (frame, expected) = download();
     let (waiting, waiting_task) = send_by_copy(frame, &limits);
     let evicted = slow_task.await.unwrap();
-    assert!(matches!(evicted, Err(Closing::Garbage(it)) if it.contains("less than 1 MB/s")));
+    let Err(Closing::NoMemory(shortage)) = evicted else {
+        panic!("{evicted:?}")
+    };
+    assert!(shortage.to_string().contains("less than 1 MB/s"));
     // A busy machine can only make this later.
     assert!(began.elapsed() >= Duration::from_micros(PART_BYTES as u64));
 

@@ -93,7 +93,7 @@ fn invalid_requests_close_the_connection() {
     ] {
         let closing = at.start(frame(key, version, 1, body)).err();
         assert!(
-            matches!(&closing, Some(Closing::Garbage(text)) if text.contains(reason)),
+            matches!(&closing, Some(Closing::InvalidInput(input)) if input.to_string().contains(reason)),
             "{closing:?}"
         );
     }
@@ -133,7 +133,7 @@ async fn connection_is_closed_when_the_core_ends() {
     let Response::Pending(response) = started.unwrap() else {
         panic!("the core has the request");
     };
-    assert!(matches!(response.await, Err(Closing::Quiet(_))));
+    assert!(matches!(response.await, Err(Closing::Normal(_))));
 }
 
 #[test]

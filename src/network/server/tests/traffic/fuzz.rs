@@ -81,7 +81,7 @@ fn changed_requests_are_accepted_or_rejected_within_their_cost() {
                 assert!(cost.bytes <= bytes.len() * 257, "{cost:?}");
                 match at.start(bytes) {
                     Ok(_) => accepted += 1,
-                    Err(Closing::Garbage(_)) => rejected += 1,
+                    Err(Closing::InvalidInput(_)) => rejected += 1,
                     Err(other) => panic!("{other:?}"),
                 }
                 at.core.requests.lock().unwrap().clear();
