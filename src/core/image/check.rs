@@ -112,7 +112,7 @@ impl Image {
                 let mut broker_ids = partition.replicas().iter().chain(partition.elr());
                 if !leader_filter.may_contain(partition.leader())
                     || !broker_ids.all(|id| broker_filter.may_contain(*id))
-                    || !has_complete_filter(partition)
+                    || !partition.has_complete_filter()
                 {
                     let name = topic.name();
                     return Err(format!("a filter lacks a broker of {name}-{index}"));
@@ -133,17 +133,6 @@ impl Image {
         }
         Ok(())
     }
-}
-
-/// Whether the partition's Bloom filter contains all its brokers. A search for the partitions of a
-/// broker would otherwise skip it.
-pub(super) fn has_complete_filter(partition: Partition<'_>) -> bool {
-    let is_in_filter = |id: &i32| partition.row.broker_filter.may_contain(*id);
-
-    is_in_filter(&partition.leader())
-        && partition.replicas().iter().all(is_in_filter)
-        && partition.isr().iter().all(is_in_filter)
-        && partition.elr().iter().all(is_in_filter)
 }
 
 fn check_partition(partition: Partition<'_>) -> Result<(), String> {

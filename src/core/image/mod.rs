@@ -11,8 +11,8 @@
 //! Images are compared by value: ids of interned lists and slots of topics may differ between two
 //! nodes and are not visible. Iterators are sorted by name, id or index unless they say otherwise.
 //!
-//! Invariants, checked by [`Image::check`] (the last one by tests). The replay also asserts parts of
-//! 1, 5 and 6, which hold for every log:
+//! Invariants, checked by [`Image::check`] (the last one by tests). The replay also asserts parts
+//! of 1, 5 and 6, which hold for every log:
 //!
 //! 1. lookups by name, by id and by folded name (with `_` for `.`) find exactly the existing
 //!    topics;

@@ -4,7 +4,6 @@
 use smallvec::SmallVec;
 use uuid::Uuid;
 
-use super::check::has_complete_filter;
 use super::configs::ConfigMap;
 use super::filters::{TopicBrokerFilter, TopicFilters};
 use super::rows::{PartitionRow, Pools, Topic};
@@ -267,7 +266,7 @@ impl Topics {
 
         let pools = &self.pools;
         let new_partition = Partition { row: &row, pools };
-        debug_assert!(has_complete_filter(new_partition), "{row:?}");
+        debug_assert!(new_partition.has_complete_filter(), "{row:?}");
         match &old_row {
             None => self
                 .tallies

@@ -279,6 +279,17 @@ impl<'a> Partition<'a> {
         self.row.isr == ISR_EQUALS_REPLICAS && self.leader() >= 0 && !self.reassigning()
     }
 
+    /// Whether the partition's Bloom filter contains all its brokers. A search for the partitions
+    /// of a broker would otherwise skip it.
+    pub(super) fn has_complete_filter(self) -> bool {
+        let is_in_filter = |id: &i32| self.row.broker_filter.may_contain(*id);
+
+        is_in_filter(&self.leader())
+            && self.replicas().iter().all(is_in_filter)
+            && self.isr().iter().all(is_in_filter)
+            && self.elr().iter().all(is_in_filter)
+    }
+
     /// Whether the partition has no reassignment and no (last known) eligible leader replicas.
     #[must_use]
     pub fn has_no_reassignment_or_elr(self) -> bool {
