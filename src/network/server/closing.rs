@@ -159,7 +159,11 @@ pub(crate) enum AuthenticationFailure {
     TokenWithoutHandshake,
     #[error("the client changed the SASL mechanism during re-authentication")]
     MechanismChanged,
-    #[error("{} tried to re-authenticate as {}", quote(&.old.to_string()), quote(&.new.to_string()))]
+    #[error(
+        "{} tried to re-authenticate as {}",
+        quote(&.old.to_string()),
+        quote(&.new.to_string())
+    )]
     PrincipalChanged {
         old: Box<Principal>,
         new: Box<Principal>,

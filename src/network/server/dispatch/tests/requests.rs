@@ -93,7 +93,8 @@ fn invalid_requests_close_the_connection() {
     ] {
         let closing = at.start(frame(key, version, 1, body)).err();
         assert!(
-            matches!(&closing, Some(Closing::InvalidInput(input)) if input.to_string().contains(reason)),
+            matches!(&closing, Some(Closing::InvalidInput(input))
+                if input.to_string().contains(reason)),
             "{closing:?}"
         );
     }

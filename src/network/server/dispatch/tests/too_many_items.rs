@@ -199,7 +199,8 @@ fn invalid_name_closes_the_connection_although_it_is_not_decoded() {
     let closing = harness(recorded_image()).start(topics.clone()).err();
     let start = "invalid body of CreateTopics v7: ";
     assert!(
-        matches!(&closing, Some(Closing::InvalidInput(reason)) if reason.to_string().starts_with(start)),
+        matches!(&closing, Some(Closing::InvalidInput(reason))
+            if reason.to_string().starts_with(start)),
         "{closing:?}"
     );
     let response = forwarded(topics);
