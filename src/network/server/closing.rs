@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::lock;
 use crate::wire::api_table;
-use crate::wire::check::ShapeFault;
+use crate::wire::check::{ShapeError, ShapeFault};
 use crate::wire::frame::FrameFault;
 
 /// How many warnings may be logged in a burst.
@@ -82,7 +82,14 @@ pub(crate) enum InvalidInput {
         fault: ShapeFault,
     },
     #[error("invalid body of {api} v{version}: {reason}")]
-    Body {
+    MalformedBody {
+        api: &'static str,
+        version: i16,
+        reason: ShapeError,
+    },
+    /// The body has passed the check of its shape, but the decoder rejects it.
+    #[error("invalid body of {api} v{version}: {reason}")]
+    UndecodableBody {
         api: &'static str,
         version: i16,
         reason: anyhow::Error,

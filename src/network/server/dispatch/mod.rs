@@ -65,14 +65,6 @@ pub(crate) enum CheckedFrame {
     UnsupportedVersion(&'static Api, HeaderStart),
 }
 
-fn invalid_body(api: &Api, version: i16, reason: impl Into<anyhow::Error>) -> InvalidInput {
-    InvalidInput::Body {
-        api: api.name,
-        version,
-        reason: reason.into(),
-    }
-}
-
 /// The API of a request. ApiVersions has a response in every version.
 fn served_api(header: HeaderStart) -> Result<&'static Api, Closing> {
     let api_key = header.api_key;
@@ -129,7 +121,11 @@ impl Service for Dispatch {
                 }
             })?;
         let checked = api.check(&body, version);
-        let checked = checked.map_err(|error| invalid_body(api, version, error))?;
+        let checked = checked.map_err(|reason| InvalidInput::MalformedBody {
+            api: api.name,
+            version,
+            reason,
+        })?;
         let mut decoded = checked.as_ref().map_or(0, |body| body.size().decoded_bytes);
         if api.is_envelope() {
             decoded += envelope::inner_bytes(&body);
@@ -180,7 +176,11 @@ impl Service for Dispatch {
         let version = request.version;
         let meta = self.meta(peer, &request, peer.principal.clone(), peer.address.ip());
         let decoded = decode(request, None, &meta);
-        let (responder, call) = decoded.map_err(|error| invalid_body(api, version, error))?;
+        let (responder, call) = decoded.map_err(|reason| InvalidInput::UndecodableBody {
+            api: api.name,
+            version,
+            reason,
+        })?;
 
         if let Some(login) = peer.login.as_ref().filter(|login| login.in_exchange())
             && api.key != login::SASL_AUTHENTICATE_API_KEY
