@@ -1,6 +1,5 @@
 //! Watches the brokers for `status` and `can-stop`, where the active controller does not.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +10,9 @@ use kraftd_core::image::Image;
 use kraftd_core::types::{BrokerEpoch, NodeId, SickBroker};
 use kraftd_diagnosis::facts::broker::{BrokerFacts, BrokerRun, Brokers, MEASURING_MS_MIN};
 use kraftd_diagnosis::facts::poller::job::{Pace, PollerOptions};
-use kraftd_diagnosis::facts::poller::{BrokerPoller, MeasuringWait};
+use kraftd_diagnosis::facts::poller::{BrokerPoller, MeasuringWait, SamplingRound};
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
-use kraftd_network::client::brokers::{Pool, Rounds, probe_listeners};
+use kraftd_network::client::brokers::{Pool, probe_listeners};
 use tokio::time::Instant;
 
 use crate::cli::remote::Remote;
@@ -21,11 +20,8 @@ use crate::cli::{network, report};
 use crate::inspection::clients::quorum::listed_addresses;
 use crate::inspection::clients::replica_logs::Listener;
 use crate::inspection::source::observation::Observation;
-use crate::runtime::{Client, Measurement};
+use crate::runtime::{Client, Measurement, PollerEvent};
 
-/// The number of partitions in the sample. Blocked producers leave a gap in few partitions, so it
-/// is large.
-const SAMPLE_SIZE: usize = 20_000;
 /// The shortest watch, which is enough to see whether partitions have writes.
 const FIRST_LOOK: Duration = Duration::from_millis(700);
 /// A longer watch, which is enough for the fill rate of a disk and the first signs of a slow
@@ -48,6 +44,18 @@ pub(super) struct Watched {
 }
 
 impl Watched {
+    /// Records the result of the search for sick brokers. `failure` is the last one of any round.
+    fn set_last_round(&mut self, round: SamplingRound, failure: Option<Reason>, image: &Image) {
+        let with_epoch = |sick: SickBroker| Some((image.broker(sick.broker)?.epoch, sick));
+        self.diagnoses = round.diagnoses.into_iter().filter_map(with_epoch).collect();
+
+        let suspects = SuspectedBrokers {
+            brokers: round.stalled_followers,
+            has_sampling_ended: true,
+        };
+        self.sampling = Fact::new(suspects, failure);
+    }
+
     /// Adds the results to `facts`, except for brokers that have stopped or restarted meanwhile.
     pub(super) fn add_to(self, facts: &mut ClusterFacts, image: &Image) {
         let current = self.diagnoses.iter().filter(|(epoch, diagnosis)| {
@@ -142,31 +150,25 @@ pub(super) fn watch(
         let id = brokers.cluster_id.clone();
         let pool = Arc::new(Pool::new(settings.clone(), id, Some(listener.to_owned())));
         let hidden = brokers.hidden_topics(settings, image).await;
-        let mut rounds = Rounds::new(Arc::clone(&pool), SAMPLE_SIZE);
-        rounds.leave_out(&hidden);
-        let measurement = Measurement::new(
-            BrokerPoller::new(extent.poller_options(), hidden),
-            Arc::clone(&pool),
-        );
+        let poller = BrokerPoller::new(extent.poller_options(), hidden);
+        let mut measurement = Measurement::new(poller, Arc::clone(&pool));
+        measurement.is_measuring = measures;
+        measurement.poller.set_sampling(examines);
 
-        let clock = WatchClock {
-            start: Instant::now(),
-            is_announced: Cell::new(false),
+        let start = Instant::now();
+        let entrances = async {
+            if extent.entrances {
+                let has_tls = settings.protocol().has_tls();
+                brokers.entrances(&pool, image, has_tls).await
+            } else {
+                Brokers::new()
+            }
         };
-        let has_tls = settings.protocol().has_tls();
-        let (examined, measured, entrances) = tokio::join!(
-            only_if(examines, clock.until_clear(rounds, image)),
-            only_if(measures, clock.measure(measurement, seen)),
-            only_if(extent.entrances, brokers.entrances(&pool, image, has_tls)),
-        );
-
-        let (diagnoses, sampling) = examined;
+        let (polled, entrances) = tokio::join!(poll_brokers(measurement, seen), entrances);
         Watched {
             entrances,
-            diagnoses,
-            measured,
-            sampling,
-            took_long: clock.start.elapsed() > STALE_AFTER,
+            took_long: start.elapsed() > STALE_AFTER,
+            ..polled
         }
     })
 }
@@ -193,73 +195,62 @@ async fn registered_listeners(image: &Image) -> Brokers {
     facts.collect()
 }
 
-async fn only_if<T: Default>(is_wanted: bool, work: impl Future<Output = T>) -> T {
-    if is_wanted { work.await } else { T::default() }
-}
+/// Runs the poller until its measurements and its search for sick brokers have both ended. Each has
+/// its result from its own end, so that neither prolongs the other.
+async fn poll_brokers(mut running: Measurement, seen: &Observation) -> Watched {
+    let image = seen.image();
+    let facts = &seen.cluster;
+    let is_measured = facts.all_active_brokers_satisfy(image, BrokerFacts::is_replication_measured);
+    let offset = facts.source.offset;
+    let warn_percent = facts.quorum.disk_warn_percent(image);
 
-/// Limits the duration of a watch, and tells the user once why it takes long.
-struct WatchClock {
-    start: Instant,
-    is_announced: Cell<bool>,
-}
-
-impl WatchClock {
-    fn announce(&self, after: Duration, state: &str) {
-        if self.start.elapsed() > after && !self.is_announced.replace(true) {
+    let start = Instant::now();
+    let mut is_announced = false;
+    let mut announce = |after: Duration, state: &str| {
+        if start.elapsed() > after && !is_announced {
+            is_announced = true;
             let limit = WATCH_MAX.as_secs();
             report::remark(&format!(
                 "a broker may be {state}; watching for up to {limit} s"
             ));
         }
-    }
+    };
 
-    /// Measures the brokers for as long as the poller asks for.
-    async fn measure(&self, mut running: Measurement, seen: &Observation) -> Brokers {
-        let image = seen.image();
-        let facts = &seen.cluster;
-        let is_measured =
-            facts.all_active_brokers_satisfy(image, BrokerFacts::is_replication_measured);
-        let offset = facts.source.offset;
-        let level = facts.quorum.disk_warn_percent(image);
-
-        loop {
-            running.tick(|| (image.clone(), offset), level).await;
-            let present = running.present(image, offset, level);
-            let limit = match running.poller.remaining_wait(present, is_measured) {
-                MeasuringWait::Long => WATCH_MAX,
-                MeasuringWait::Briefly => SECOND_LOOK,
-                MeasuringWait::No => FIRST_LOOK,
-            };
-            if self.start.elapsed() > limit {
-                return running.poller.facts(present);
+    let mut watched = Watched::default();
+    let mut sampling_failure = None;
+    while running.is_measuring || running.poller.sampling_due_time().is_some() {
+        match running
+            .next_event(|| (image.clone(), offset), warn_percent)
+            .await
+        {
+            PollerEvent::TickEnded if running.is_measuring => {
+                let present = running.present(image, offset, warn_percent);
+                let limit = match running.poller.remaining_wait(present, is_measured) {
+                    MeasuringWait::Long => WATCH_MAX,
+                    MeasuringWait::Briefly => SECOND_LOOK,
+                    MeasuringWait::No => FIRST_LOOK,
+                };
+                if start.elapsed() > limit {
+                    running.is_measuring = false;
+                    watched.measured = running.poller.facts(present);
+                } else {
+                    announce(SECOND_LOOK, "slow, stuck or short of disk space");
+                }
             }
-            self.announce(SECOND_LOOK, "slow, stuck or short of disk space");
+            PollerEvent::TickEnded => {}
+            PollerEvent::RoundEnded(mut round) => {
+                sampling_failure = round.failure.take().or(sampling_failure);
+
+                // More rounds cannot change the verdict once a broker is hung or unreachable.
+                let is_grave = round.diagnoses.iter().any(|sick| sick.illness.is_grave());
+                if is_grave || !round.has_suspicion || start.elapsed() > WATCH_MAX {
+                    running.poller.set_sampling(false);
+                    watched.set_last_round(round, sampling_failure.take(), image);
+                } else {
+                    announce(STALE_AFTER, "sick");
+                }
+            }
         }
     }
-
-    /// Samples partitions until a broker is hung or unreachable, no broker is suspected, or
-    /// [`WATCH_MAX`] has passed.
-    async fn until_clear(
-        &self,
-        mut rounds: Rounds,
-        image: &Image,
-    ) -> (Vec<(BrokerEpoch, SickBroker)>, Fact<SuspectedBrokers>) {
-        let found = loop {
-            let found = rounds.next(|| image.clone()).await;
-            let is_clear =
-                found.iter().any(|known| known.illness.is_grave()) || !rounds.has_suspicion(image);
-            if is_clear || self.start.elapsed() > WATCH_MAX {
-                break found;
-            }
-            self.announce(STALE_AFTER, "sick");
-        };
-
-        let suspects = SuspectedBrokers {
-            brokers: rounds.stalled().into_iter().map(NodeId).collect(),
-            has_sampling_ended: true,
-        };
-        let sampling = Fact::new(suspects, rounds.take_obstacle());
-        let with_epoch = |known: SickBroker| Some((image.broker(known.broker)?.epoch, known));
-        (found.into_iter().filter_map(with_epoch).collect(), sampling)
-    }
+    watched
 }

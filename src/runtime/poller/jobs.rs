@@ -74,6 +74,7 @@ impl Runner {
                 self.transaction_offsets(broker, probes).await,
             )),
             Task::ListTopics(names) => Outcome::Topics(self.own_topics(broker, names).await),
+            Task::Sample(queries) => Outcome::Sample(self.pool.sample(broker, queries).await),
             Task::FindLateFollowers(probes) => {
                 Outcome::LogEndOffsets(self.find_late_followers(broker, probes).await)
             }

@@ -16,15 +16,16 @@ use kraftd_core::controller::protections::{
 };
 use kraftd_core::image::Image;
 use kraftd_core::types::{self, Offset};
+use kraftd_diagnosis::Fact;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::poller::job::{Job, Outcome, PollerOptions, TICK_MS};
-use kraftd_diagnosis::facts::poller::{BrokerPoller, PollerInput};
+use kraftd_diagnosis::facts::poller::{BrokerPoller, PollerInput, SamplingRound};
 use kraftd_diagnosis::facts::{report, settings};
 use kraftd_network::client::PeerSettings;
 use kraftd_network::client::brokers::Pool;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use self::jobs::Runner;
 use super::protections::{keep_trying, rights_of};
@@ -35,11 +36,23 @@ const TICK: Duration = Duration::from_millis(TICK_MS);
 /// The number of ticks after which a node publishes its readings.
 const TICKS_PER_REPORT: usize = 4;
 
+/// Why [`Measurement::next_event`] has returned.
+pub enum PollerEvent {
+    /// A tick of [`TICK_MS`] has passed.
+    TickEnded,
+    /// A round of the search for sick brokers has ended.
+    RoundEnded(SamplingRound),
+}
+
 /// A poller with its connections to the brokers and its running jobs.
 pub struct Measurement {
     pub poller: BrokerPoller,
+    /// Whether a tick starts the due jobs of the polls. The search for sick brokers goes on without.
+    pub is_measuring: bool,
     pool: Arc<Pool>,
     start: Instant,
+    /// The end of the present tick; `None` between two ticks.
+    tick_end: Option<Instant>,
     jobs: JoinSet<(Job, Outcome)>,
 }
 
@@ -47,8 +60,10 @@ impl Measurement {
     pub fn new(poller: BrokerPoller, pool: Arc<Pool>) -> Self {
         Self {
             poller,
+            is_measuring: true,
             pool,
             start: Instant::now(),
+            tick_end: None,
             jobs: JoinSet::new(),
         }
     }
@@ -79,33 +94,64 @@ impl Measurement {
         self.poller.forget_denials(self.now());
     }
 
-    /// Starts the jobs that are due, and takes results for one tick. A late result counts in a
-    /// later tick.
+    /// Runs the poller's jobs until a tick or a round of samples ends.
     ///
     /// `metadata` returns the current image with its offset. No image is kept during a wait: the
     /// node would then hold each partition twice that changes meanwhile.
-    pub async fn tick(
+    pub async fn next_event(
         &mut self,
         metadata: impl Fn() -> (Image, Option<Offset>),
         warn_percent: i64,
-    ) {
-        self.start_jobs(&metadata, warn_percent);
+    ) -> PollerEvent {
+        loop {
+            self.start_jobs(&metadata, warn_percent);
+            let tick_end = *self.tick_end.get_or_insert_with(|| Instant::now() + TICK);
 
-        let end = Instant::now() + TICK;
-        while let Ok(Some(Ok((job, outcome)))) = timeout_at(end, self.jobs.join_next()).await {
+            while let Some((job, outcome)) = self.next_outcome(tick_end).await {
+                let (image, offset) = metadata();
+                let present = self.present(&image, offset, warn_percent);
+                self.poller.handle_outcome(job, outcome, present);
+            }
+
             let (image, offset) = metadata();
             let present = self.present(&image, offset, warn_percent);
-            self.poller.handle_outcome(job, outcome, present);
+            if let Some(round) = self.poller.finish_sampling_round(present) {
+                return PollerEvent::RoundEnded(round);
+            }
+            if tick_end <= Instant::now() {
+                self.tick_end = None;
+                return PollerEvent::TickEnded;
+            }
         }
-        tokio::time::sleep_until(end).await;
     }
 
     fn start_jobs(&mut self, metadata: impl Fn() -> (Image, Option<Offset>), warn_percent: i64) {
         let (image, offset) = metadata();
         let present = self.present(&image, offset, warn_percent);
-        for job in self.poller.start_due_jobs(present) {
+        let mut jobs = self.poller.start_sampling_round(present);
+        if self.is_measuring && self.tick_end.is_none() {
+            jobs.extend(self.poller.start_due_jobs(present));
+        }
+
+        for job in jobs {
             let runner = Runner::new(&self.pool, &image, &job);
             self.jobs.spawn(Box::pin(runner.run(job)));
+        }
+    }
+
+    /// Waits for a job to end. Returns `None` at `tick_end`, or when a round of samples must start
+    /// or end.
+    async fn next_outcome(&mut self, tick_end: Instant) -> Option<(Job, Outcome)> {
+        let deadline = match self.poller.sampling_due_time() {
+            Some(due_at) => tick_end.min(self.start + Duration::from_millis(due_at.0)),
+            None => tick_end,
+        };
+
+        // An outcome that has arrived in time counts, even if this thread is late.
+        tokio::select! {
+            biased;
+            Some(Ok(ended)) = self.jobs.join_next() => Some(ended),
+            () = sleep_until(deadline) => None,
         }
     }
 }
@@ -158,26 +204,32 @@ impl PollerSetup {
     }
 
     async fn run(self, live: Weak<Live>) {
-        let others = async {
-            match &self.controller {
-                Some(own) => {
-                    let storage = super::own_facts::keep_current(live.clone());
-                    tokio::join!(storage, keep_trying(live.clone(), own, &self.settings));
-                }
-                None => sickness::keep_looking(live.clone(), |live| self.pool(live)).await,
-            }
+        let Some(own) = &self.controller else {
+            return self.poll_brokers(live).await;
         };
-        tokio::join!(others, self.measure(live.clone()));
+        tokio::join!(
+            super::own_facts::keep_current(live.clone()),
+            keep_trying(live.clone(), own, &self.settings),
+            self.poll_brokers(live.clone()),
+        );
     }
 
-    fn pool(&self, live: &Live) -> Arc<Pool> {
-        let login = self.settings.clone();
-        let listener = self.listener.clone();
-        Arc::new(Pool::new(login, live.status().cluster_id.clone(), listener))
+    fn start_poller(&self, live: &Live) -> Measurement {
+        let options = PollerOptions {
+            uses_client_listener: self.is_at_entrance,
+            has_tls: self.settings.protocol().has_tls(),
+            ..PollerOptions::default()
+        };
+        let cluster_id = live.status().cluster_id.clone();
+        let pool = Pool::new(self.settings.clone(), cluster_id, self.listener.clone());
+        Measurement::new(BrokerPoller::new(options, BTreeSet::new()), Arc::new(pool))
     }
 
-    async fn measure(&self, live: Weak<Live>) {
+    /// Runs the poller whenever this node needs it, and publishes its results, until the node ends.
+    async fn poll_brokers(&self, live: Weak<Live>) {
         let mut running: Option<Measurement> = None;
+        let mut was_measuring = false;
+        let mut next_warning_at = Instant::now();
         let mut rights = None;
         let mut credentials = self.settings.outgoing.watch();
         while let Some(live) = live.upgrade() {
@@ -190,44 +242,58 @@ impl PollerSetup {
                 running.forget_denials();
             }
 
-            let Some(warn_percent) = self.warn_percent(&live) else {
-                if running.take().is_some() {
-                    live.set_measured(Brokers::new(), Default::default());
-                }
+            // The facts tell for how long they were measured, so each period gets a new poller.
+            let measures = self.measures(&live);
+            if measures != was_measuring {
+                was_measuring = measures;
+                running = None;
+                live.set_measured(Brokers::new(), Default::default());
+            }
+
+            let samples = self.controller.is_none() && sickness::is_needed(&live);
+            if !samples {
+                live.set_sampled(Fact::default());
+            }
+            if !measures && !samples {
+                running = None;
                 sleep(TICK * TICKS_PER_REPORT as u32).await;
                 continue;
-            };
+            }
 
-            let running = running.get_or_insert_with(|| {
-                let plan = PollerOptions {
-                    uses_client_listener: self.is_at_entrance,
-                    has_tls: self.settings.protocol().has_tls(),
-                    ..PollerOptions::default()
-                };
-                let pool = self.pool(&live);
-                live.set_broker_pool(&pool);
-                Measurement::new(BrokerPoller::new(plan, BTreeSet::new()), pool)
-            });
+            let running = running.get_or_insert_with(|| self.start_poller(&live));
+            running.poller.set_sampling(samples);
+            if measures {
+                live.set_broker_pool(&running.pool);
+            }
 
+            let warn_percent =
+                quorum_view(&live.status()).disk_warn_percent(&live.published().image);
             let metadata = || {
                 let published = live.published();
                 (published.image.clone(), live.log_offset(&published))
             };
             for _ in 0..TICKS_PER_REPORT {
-                live.activity().search_allowed().await;
-                running.tick(metadata, warn_percent).await;
+                // Some polls search all partitions, so they pause during a large change.
+                running.is_measuring = measures && live.activity().allows_search(Instant::now());
+                while let PollerEvent::RoundEnded(round) =
+                    running.next_event(metadata, warn_percent).await
+                {
+                    sickness::publish(&live, round, &mut next_warning_at);
+                }
             }
 
-            let (image, offset) = metadata();
-            let present = running.present(&image, offset, warn_percent);
-            let brokers = running.poller.facts(present);
-            let report = report::encode(&brokers, warn_percent);
-            live.set_measured(brokers, report);
+            if measures {
+                let (image, offset) = metadata();
+                let present = running.present(&image, offset, warn_percent);
+                let brokers = running.poller.facts(present);
+                let report = report::encode(&brokers, warn_percent);
+                live.set_measured(brokers, report);
+            }
         }
     }
 
-    /// The disk usage in percent from which to warn; `None` while this node does not measure.
-    fn warn_percent(&self, live: &Live) -> Option<i64> {
+    /// Whether this node must measure the brokers now.
+    fn measures(&self, live: &Live) -> bool {
         let published = live.published();
         let status = live.status();
         let quorum = quorum_view(&status);
@@ -237,7 +303,6 @@ impl PollerSetup {
         let is_wanted = (self.has_http || status.is_active)
             && published.is_current
             && published.image.partition_count() > 0;
-        (is_wanted && may_query && policy.sick_action() != SickBrokerAction::Off)
-            .then(|| policy.disk_warn_percent())
+        is_wanted && may_query && policy.sick_action() != SickBrokerAction::Off
     }
 }

@@ -6,10 +6,10 @@ use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Question};
 use kraftd_common::reason::Reason;
-use kraftd_core::controller::protections::queried_partition;
+use kraftd_core::controller::protections::{OffsetQueryResult, queried_partition};
 use kraftd_core::image::{BrokerPhase, FoundPartition, PartitionKey};
 use kraftd_core::records::PartitionRecord;
-use kraftd_core::types::log_end::QueriedPartition;
+use kraftd_core::types::log_end::{LogEnds, LogQuery, QueriedPartition};
 use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
 
 use crate::facts::readings::Stall;
@@ -114,6 +114,8 @@ pub enum Task {
     FindOpenTransactions(Vec<PartitionProbe>),
     /// Read these topics from the broker's Metadata response.
     ListTopics(Vec<String>),
+    /// Read the broker's applied metadata offset. If it responds, also send it these queries.
+    Sample(Vec<LogQuery>),
 }
 
 impl Task {
@@ -131,6 +133,7 @@ impl Task {
             Self::MeasureResponseTime => Outcome::ResponseMs(Err(reason)),
             Self::DescribeGroups(_) => Outcome::Groups(Err(reason)),
             Self::ListTopics(_) => Outcome::Topics(Err(reason)),
+            Self::Sample(_) => Outcome::Sample(Err(reason)),
             Self::FindLateFollowers(_) | Self::MeasureLag(_) => {
                 Outcome::LogEndOffsets(no_offsets(reason))
             }
@@ -211,6 +214,8 @@ pub enum Outcome {
     Groups(Result<Vec<Option<ErrorCode>>, Reason>),
     TransactionOffsets(Box<TransactionOffsets>),
     Topics(Result<Vec<OwnTopic>, Reason>),
+    /// The applied metadata offset, and the responses to as many of the queries as were sent.
+    Sample(Result<(OffsetQueryResult, Vec<LogEnds>), Reason>),
 }
 
 impl Outcome {
@@ -223,6 +228,7 @@ impl Outcome {
             Self::ResponseMs(result) => result.as_ref().err(),
             Self::Groups(result) => result.as_ref().err(),
             Self::Topics(result) => result.as_ref().err(),
+            Self::Sample(result) => result.as_ref().err(),
             Self::LogEndOffsets(ends) => ends.failure.as_ref(),
             Self::TransactionOffsets(offsets) => {
                 let mut queries = offsets.queries().into_iter();
@@ -240,7 +246,8 @@ impl Outcome {
             | Self::Connected(_)
             | Self::ResponseMs(_)
             | Self::Groups(_)
-            | Self::Topics(_) => None,
+            | Self::Topics(_)
+            | Self::Sample(_) => None,
         }
     }
 }

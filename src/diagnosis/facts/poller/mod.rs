@@ -7,6 +7,9 @@
 //! of fact at one broker. Each type of poll has its own file, and is listed in the `polls!` call
 //! below.
 //!
+//! The search for sick brokers is off until [`BrokerPoller::set_sampling`] turns it on. Its rounds
+//! have their own times, and no limit on the other jobs delays them; see `sick_brokers.rs`.
+//!
 //! A measurement belongs to one run of a broker, and a failure of its port to one outage. A new
 //! epoch or phase restarts the polls, and the facts name their [`BrokerRun`], so that no copy of
 //! them outlives it. `outage.rs` ends the failures.
@@ -25,6 +28,7 @@ mod poll;
 mod replication;
 mod responses;
 mod service;
+mod sick_brokers;
 mod transactions;
 mod trend;
 mod visits;
@@ -46,6 +50,8 @@ pub use self::poll::{MeasuringWait, PollerInput};
 use self::replication::ReplicationPoll;
 pub(crate) use self::replication::WARM_UP_MS;
 pub use self::responses::add_slow_responses;
+pub use self::sick_brokers::SamplingRound;
+use self::sick_brokers::SickBrokerPoll;
 pub(super) use self::visits::BROKERS_FOR_COMPARISON_MIN;
 use super::broker::{BrokerFacts, BrokerRun, Brokers};
 use super::fact::Fact;
@@ -77,8 +83,8 @@ macro_rules! polls {
     };
 }
 
-// `ReplicationPoll` is not in this list of per-broker polls. It compares the brokers with each
-// other, so there is only one instance for the whole cluster.
+// `ReplicationPoll` and `SickBrokerPoll` are not in this list of per-broker polls. They compare the
+// brokers with each other, so there is only one instance of each for the whole cluster.
 polls! {
     configs: broker_configs::BrokerConfigPoll,
     entrance: new_connections::NewConnectionPoll,
@@ -89,6 +95,10 @@ polls! {
     responses: responses::ResponseTimePoll,
     service: service::ServicePoll,
 }
+
+/// The [`Job::slot`] of the search for sick brokers. It follows the slots of the per-broker polls
+/// and the two slots of `ReplicationPoll`.
+const SAMPLING_SLOT: usize = POLL_COUNT + 2;
 
 /// The polls of one broker, with the broker epoch and phase to which their measurements belong.
 struct MeteredBroker {
@@ -162,6 +172,7 @@ pub struct BrokerPoller {
     /// For each type of poll, the earliest time at which it may query any broker again; see
     /// [`BrokerPoll::min_query_spacing_ms`].
     next_query_at: [Instant; POLL_COUNT],
+    sick_brokers: Option<SickBrokerPoll>,
 }
 
 impl BrokerPoller {
@@ -336,8 +347,41 @@ impl BrokerPoller {
         jobs
     }
 
-    /// Processes the outcome of a job that [`Self::start_due_jobs`] has returned.
+    /// Turns the search for sick brokers on or off. It forgets its samples while it is off.
+    pub fn set_sampling(&mut self, is_on: bool) {
+        let shared = &self.shared_state;
+        if is_on != self.sick_brokers.is_some() {
+            self.sick_brokers =
+                is_on.then(|| SickBrokerPoll::new(shared.options.pace, &shared.hidden_topics));
+        }
+    }
+
+    /// When to call [`Self::finish_sampling_round`] and [`Self::start_sampling_round`] next. Each
+    /// outcome can change this time. `None` while the search for sick brokers is off.
+    pub fn sampling_due_time(&self) -> Option<Instant> {
+        self.sick_brokers.as_ref().map(SickBrokerPoll::due_time)
+    }
+
+    /// Starts a round of the search for sick brokers if one is due, and returns its jobs.
+    pub fn start_sampling_round(&mut self, input: PollerInput<'_>) -> Vec<Job> {
+        let poll = self.sick_brokers.as_mut();
+        poll.map_or_else(Vec::new, |poll| poll.start_round(input))
+    }
+
+    /// Ends a round of the search for sick brokers if that is due, and returns its result.
+    pub fn finish_sampling_round(&mut self, input: PollerInput<'_>) -> Option<SamplingRound> {
+        self.sick_brokers.as_mut()?.finish_round(input)
+    }
+
+    /// Processes the outcome of a job of this poller.
     pub fn handle_outcome(&mut self, job: Job, outcome: Outcome, input: PollerInput<'_>) {
+        if job.slot == SAMPLING_SLOT {
+            if let Some(poll) = &mut self.sick_brokers {
+                poll.handle_outcome(job, outcome, input);
+            }
+            return;
+        }
+
         self.running_jobs.remove(&(job.broker, job.epoch, job.slot));
 
         // Ignore the outcome if the broker has unregistered or has a new epoch or phase. The

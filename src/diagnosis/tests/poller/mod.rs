@@ -4,6 +4,7 @@ mod growth;
 mod new_replicas;
 mod outages;
 mod responses;
+mod sick_brokers;
 
 use std::collections::BTreeSet;
 
@@ -126,7 +127,7 @@ impl Watch {
             Task::Connect | Task::DescribeGroups(_) | Task::FindOpenTransactions(_) => {
                 panic!("see clients.rs")
             }
-            Task::ListTopics(_) => return job.task.failed(Reason::Unanswered),
+            Task::ListTopics(_) | Task::Sample(_) => return job.task.failed(Reason::Unanswered),
             Task::MeasureResponseTime => {
                 return Outcome::ResponseMs(Ok((model.response_ms)(moment(job.broker))));
             }

@@ -189,7 +189,7 @@ impl BrokerClient {
                 Ok(found) => ends.extend(found),
                 Err(error) => {
                     drop(broker);
-                    if is_closed_while_kept(was_kept, &error) {
+                    if was_kept && is_closed_while_kept(&error) {
                         return Box::pin(self.query_over(kept, to, wanted, partitions)).await;
                     }
                     return Err(Box::pin(explain(&self.settings, &to.address, error)).await);
@@ -206,36 +206,16 @@ impl BrokerClient {
         *kept = Some(broker);
         Ok(ends)
     }
-
-    /// The last offset of the broker's metadata, over a connection as in [`Self::query_over`].
-    pub(super) async fn metadata_offset(
-        &self,
-        kept: &mut Option<Identified>,
-        to: &Recipient,
-    ) -> Result<i64, QueryFailure> {
-        loop {
-            let was_kept = kept.is_some();
-            let mut broker = self.kept_or_new(kept, to).await?;
-            match broker.connection.describe_features().await {
-                Ok(features) => {
-                    *kept = Some(broker);
-                    return Ok(features.epoch);
-                }
-                Err(error) if is_closed_while_kept(was_kept, &error) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
 }
 
-/// Whether a request may have failed only because its connection was kept from an earlier query.
+/// Whether a request over a connection from an earlier query may have failed only for that reason.
 /// The broker can close an idle connection just as the request is sent, and a proxy can forget one
 /// without telling us. Only a new connection then shows the state of the broker.
 ///
 /// All queries of brokers only read, so they are safe to repeat. A timeout is not repeated: it is
 /// evidence, and the request may still occupy a thread of the broker.
-pub(super) fn is_closed_while_kept(was_kept: bool, error: &PeerError) -> bool {
-    was_kept && error.fault == CallFault::Closed
+pub(super) fn is_closed_while_kept(error: &PeerError) -> bool {
+    error.fault == CallFault::Closed
 }
 
 /// A failed query, with the step at which it has failed.
@@ -258,7 +238,7 @@ impl From<PeerError> for FailedQuery {
 }
 
 impl FailedQuery {
-    pub(super) const fn new(step: CallStep, failure: QueryFailure) -> Self {
+    const fn new(step: CallStep, failure: QueryFailure) -> Self {
         Self {
             step,
             failure,

@@ -5,7 +5,7 @@
 //! | user | queries for | adds |
 //! |---|---|---|
 //! | [`ProtectionClient`] | the elections and the sick broker monitor | a limit on open queries |
-//! | [`Pool`], [`Rounds`] | the diagnosis | idle connections, and a backoff after failures |
+//! | [`Pool`] | the diagnosis | idle connections, and a backoff after failures |
 //! | [`AccessTester`] | the check of the controller's permissions | |
 
 mod access_tester;
@@ -19,7 +19,6 @@ mod log_ends;
 mod pool;
 mod probe;
 mod queries;
-mod rounds;
 
 use std::sync::Arc;
 
@@ -38,7 +37,6 @@ pub use self::pool::{PARALLEL_QUERIES_MAX, Pool, Target};
 pub use self::probe::{closed_brokers, port_states, state as port_state};
 pub use self::queries::BROKER_TIMEOUT;
 use self::queries::Queries;
-pub use self::rounds::Rounds;
 use super::catch_panic;
 use super::peer::PeerSettings;
 pub use crate::wire::log_ends::Edge;

@@ -10,11 +10,13 @@ use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Description, Question};
 use kraftd_common::reason::{Permission, PortSymptom, Reason};
+use kraftd_core::controller::protections::OffsetQueryResult;
 use kraftd_core::image::{Broker, configs};
-use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition};
+use kraftd_core::types::log_end::{LogEnd, LogEnds, LogQuery, NoLogEnd, QueriedPartition};
 use kraftd_core::types::{BrokerEpoch, ErrorCode, HostPort, NodeId};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::client::{BrokerClient, FailedQuery, Recipient, is_closed_while_kept};
 use super::cluster::ListedTopic;
@@ -32,6 +34,9 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a running node waits for the description of a broker's disks. A hung disk blocks one of
 /// the broker's few threads for each such request, so the node does not repeat one.
 const DISKS_TIMEOUT: Duration = Duration::from_secs(1_800);
+/// A sampled broker without a response for this time is silent. [`TIMEOUT`] is longer, and would
+/// look like a failure.
+const SILENCE: Duration = Duration::from_secs(3);
 /// The longest backoff that remains after [`Pool::forget_refusals`]. A new ACL or new credentials
 /// take effect within this time.
 const RETRY: Duration = Duration::from_secs(15);
@@ -70,7 +75,7 @@ impl Target {
         self.address.is_ok()
     }
 
-    pub(super) fn recipient(&self) -> Result<Recipient, Reason> {
+    fn recipient(&self) -> Result<Recipient, Reason> {
         Ok(Recipient {
             broker: self.id,
             address: self.address.clone()?,
@@ -89,10 +94,12 @@ struct BrokerState {
     hides_settings: bool,
     /// The last failure, with the time at which its backoff ends.
     failure: Option<(Instant, Reason)>,
+    /// Whether `failure` is a refusal, which the broker logs, and only the operator can end.
+    is_refused: bool,
 }
 
 pub struct Pool {
-    pub(super) client: BrokerClient,
+    client: BrokerClient,
     disks_timeout: Duration,
     brokers: Mutex<HashMap<NodeId, BrokerState>>,
     idle_max: usize,
@@ -255,6 +262,62 @@ impl Pool {
         .await
     }
 
+    /// Reads the broker's applied metadata offset, and then sends it `queries` for as long as the
+    /// connection works. Only a refusal gets a backoff here. Any other failure can be a sign of a
+    /// sick broker, so that broker is queried again.
+    pub async fn sample(
+        &self,
+        to: &Target,
+        queries: &[LogQuery],
+    ) -> Result<(OffsetQueryResult, Vec<LogEnds>), Reason> {
+        if let Some(why) = self.failure(to)
+            && self.with_state(to, |known| known.is_refused)
+        {
+            return Err(why);
+        }
+
+        let recipient = to.recipient()?;
+        let request = self.send(to, &recipient, |mut open| async move {
+            Ok((open.connection.describe_features().await?.epoch, open))
+        });
+        let Ok(response) = timeout(SILENCE, request).await else {
+            // Without an open port, the cause can also be the network of this process.
+            let host = recipient.address.host().bare();
+            let connect = TcpStream::connect((&*host, recipient.address.port));
+            return match timeout(SILENCE, connect).await {
+                Ok(Ok(_)) => Ok((OffsetQueryResult::Silent, Vec::new())),
+                _ => Err(Reason::Other("no response in time".to_owned())),
+            };
+        };
+        let (offset, open) = response.map_err(|failed| {
+            let why = Reason::Other(failed.failure.to_string());
+            if failed.failure.is_refusal() {
+                self.fail(to, failed);
+            }
+            why
+        })?;
+
+        let mut kept = Some(open);
+        let mut responses = Vec::new();
+        for query in queries {
+            if kept.is_some() {
+                let client = &self.client;
+                let ends =
+                    client.query_over(&mut kept, &recipient, query.wanted, &query.partitions);
+                responses.push(ends.await);
+            }
+        }
+        if let Some(open) = kept {
+            self.keep(to, open);
+        }
+
+        let offset = match offset {
+            0.. => OffsetQueryResult::Applied(offset),
+            _ => OffsetQueryResult::Failed,
+        };
+        Ok((offset, responses))
+    }
+
     /// Shortens each backoff, so that a new ACL or new credentials soon take effect.
     pub fn forget_refusals(&self) {
         for known in lock(&self.brokers).values_mut() {
@@ -278,22 +341,20 @@ impl Pool {
     }
 
     /// The broker's last failure, if its backoff has not ended yet.
-    pub(super) fn failure(&self, to: &Target) -> Option<Reason> {
+    fn failure(&self, to: &Target) -> Option<Reason> {
         let (end, why) = self.with_state(to, |known| known.failure.clone())?;
         (Instant::now() < end).then_some(why)
     }
 
     /// Takes an idle connection that is still usable, and closes those that are not.
-    pub(super) fn idle(&self, to: &Target) -> Option<Identified> {
+    fn idle(&self, to: &Target) -> Option<Identified> {
         self.with_state(to, |known| {
             known.idle.retain(|open| open.connection.is_reusable());
             known.idle.pop()
         })
     }
 
-    /// Runs `request` over an idle connection or a new one, unless the broker is in its backoff.
-    /// `request` hands the connection back with its result, and can be called twice; see
-    /// [`is_closed_while_kept`]. A failure starts the backoff.
+    /// Sends `request`, unless the broker is in its backoff. A failure starts the backoff.
     async fn query<T, F>(&self, to: &Target, request: impl Fn(Identified) -> F) -> Result<T, Reason>
     where
         F: Future<Output = Result<(T, Identified), PeerError>>,
@@ -302,41 +363,39 @@ impl Pool {
             return Err(why);
         }
 
-        let mut kept = self.idle(to);
-        loop {
-            let was_kept = kept.is_some();
-            let open = match kept.take() {
-                Some(open) => open,
-                None => self.open(to).await?,
-            };
-
-            match Box::pin(request(open)).await {
-                Ok((value, open)) => {
-                    self.keep(to, open);
-                    return Ok(value);
-                }
-                Err(error) if is_closed_while_kept(was_kept, &error) => {}
-                Err(error) => return Err(self.fail(to, error.into())),
-            }
-        }
+        let response = self.send(to, &to.recipient()?, request).await;
+        let (value, open) = response.map_err(|failed| self.fail(to, failed))?;
+        self.keep(to, open);
+        Ok(value)
     }
 
-    /// Opens a new connection. A failure starts the backoff.
-    async fn open(&self, to: &Target) -> Result<Identified, Reason> {
-        let recipient = to.recipient()?;
-        let opened = if to.needs_proof {
-            Box::pin(self.client.open(&recipient, RESPONSE_BYTES_MAX)).await
+    /// Runs `request` over an idle connection or a new one. `request` hands the connection back
+    /// with its result, and can be called twice; see [`is_closed_while_kept`].
+    async fn send<T, F: Future<Output = Result<(T, Identified), PeerError>>>(
+        &self,
+        to: &Target,
+        recipient: &Recipient,
+        request: impl Fn(Identified) -> F,
+    ) -> Result<(T, Identified), FailedQuery> {
+        if let Some(open) = self.idle(to) {
+            match Box::pin(request(open)).await {
+                Err(error) if is_closed_while_kept(&error) => {}
+                result => return Ok(result?),
+            }
+        }
+
+        let open = if to.needs_proof {
+            Box::pin(self.client.open(recipient, RESPONSE_BYTES_MAX)).await?
         } else {
-            Box::pin(Connection::open(&self.client.settings, &recipient.address))
-                .await
-                .map(|open| Identified::assumed(open.allowing_slow_responses(), to.id))
-                .map_err(FailedQuery::from)
+            let open =
+                Box::pin(Connection::open(&self.client.settings, &recipient.address)).await?;
+            Identified::assumed(open.allowing_slow_responses(), to.id)
         };
-        opened.map_err(|failed| self.fail(to, failed))
+        Ok(Box::pin(request(open)).await?)
     }
 
     /// Starts the broker's backoff, and closes its idle connections.
-    pub(super) fn fail(&self, to: &Target, failed: FailedQuery) -> Reason {
+    fn fail(&self, to: &Target, failed: FailedQuery) -> Reason {
         let is_refusal = failed.failure.is_refusal();
         let address = to.address.as_ref().map(ToString::to_string);
         let why = failed.into_reason(address.unwrap_or_default());
@@ -348,13 +407,14 @@ impl Pool {
         {
             let pause = Duration::from_millis(known.pause.next_ms(is_refusal));
             known.failure = Some((Instant::now() + pause, why.clone()));
+            known.is_refused = is_refusal;
             known.idle.clear();
         }
         why
     }
 
     /// Keeps a connection that has worked.
-    pub(super) fn keep(&self, to: &Target, open: Identified) {
+    fn keep(&self, to: &Target, open: Identified) {
         let mut brokers = lock(&self.brokers);
         // A broker gets further connections only while each other broker can have one.
         let idle = brokers.values().map(|known| known.idle.len());

@@ -72,7 +72,7 @@ fn observer() -> (PollerSetup, Arc<Live>) {
         ..Status::default()
     });
 
-    assert!(duty.warn_percent(&live).is_some(), "it measures");
+    assert!(duty.measures(&live), "it measures");
     assert!(sickness::is_needed(&live), "it looks for sick brokers");
     (duty, live)
 }

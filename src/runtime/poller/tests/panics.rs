@@ -6,7 +6,6 @@ use kraftd_common::reason::Reason;
 use kraftd_core::records::Endpoint;
 use kraftd_diagnosis::facts::poller::job::Pace;
 use kraftd_network::client::QueryPanic;
-use kraftd_network::client::brokers::Rounds;
 
 use super::*;
 
@@ -48,7 +47,7 @@ fn panic_is_the_outcome_of_a_job() {
 
         let panic = Reason::from(QueryPanic);
         loop {
-            running.tick(|| (image.clone(), None), 90).await;
+            running.next_event(|| (image.clone(), None), 90).await;
             let brokers = running.poller.facts(running.present(&image, None, 90));
             if brokers[&NodeId(1)].disks.gap() == Some(&panic) {
                 break;
@@ -58,14 +57,20 @@ fn panic_is_the_outcome_of_a_job() {
 }
 
 #[test]
-fn broker_is_visited_again_after_a_panic() {
+fn broker_is_sampled_again_after_a_panic() {
     with_panicking_queries(async |pool, image| {
-        let mut rounds = Rounds::new(pool, 1);
+        let mut running = Measurement::new(BrokerPoller::default(), pool);
+        running.is_measuring = false;
+        running.poller.set_sampling(true);
+
         let mut panic_count = 0;
         while panic_count < 2 {
-            assert!(rounds.next(|| image.clone()).await.is_empty());
-            if let Some(obstacle) = rounds.take_obstacle() {
-                assert!(obstacle.to_string().ends_with(&QueryPanic.to_string()));
+            let event = running.next_event(|| (image.clone(), None), 90).await;
+            if let PollerEvent::RoundEnded(round) = event
+                && let Some(failure) = round.failure
+            {
+                assert!(round.diagnoses.is_empty());
+                assert!(failure.to_string().ends_with(&QueryPanic.to_string()));
                 panic_count += 1;
             }
         }
