@@ -10,8 +10,8 @@ use kraftd_core::types::{Instant, Uuid};
 use super::catch_up::CatchUpTracker;
 use super::job::{Job, Outcome, Pace, Task};
 use super::lateness::LatenessTracker;
+use super::leader_sampler::LeaderSampler;
 use super::poll::{MeasuringWait, PollContext, PollerInput};
-use super::visits::LeaderSampler;
 use crate::facts::broker::Replication;
 
 /// A JVM is slow after its start, so a broker is not reported as slow for this long after it has
