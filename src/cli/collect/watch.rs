@@ -10,7 +10,7 @@ use kraftd_core::image::Image;
 use kraftd_core::types::{BrokerEpoch, NodeId, SickBroker};
 use kraftd_diagnosis::facts::broker::{BrokerFacts, BrokerRun, Brokers, MEASURING_MS_MIN};
 use kraftd_diagnosis::facts::poller::job::{Pace, PollerOptions};
-use kraftd_diagnosis::facts::poller::{BrokerPoller, MeasuringWait, SamplingRound};
+use kraftd_diagnosis::facts::poller::{BrokerPoller, MeasuringWait};
 use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
 use kraftd_network::client::brokers::{Pool, probe_listeners};
 use tokio::time::Instant;
@@ -20,13 +20,13 @@ use crate::cli::{network, report};
 use crate::inspection::clients::quorum::listed_addresses;
 use crate::inspection::clients::replica_logs::Listener;
 use crate::inspection::source::observation::Observation;
-use crate::runtime::{Client, Measurement, PollerEvent};
+use crate::runtime::{Client, PollerEvent, PollerRunner};
 
 /// The shortest watch, which is enough to see whether partitions have writes.
-const FIRST_LOOK: Duration = Duration::from_millis(700);
+const WATCH_MIN: Duration = Duration::from_millis(700);
 /// A longer watch, which is enough for the fill rate of a disk and the first signs of a slow
 /// broker.
-const SECOND_LOOK: Duration = Duration::from_secs(3);
+const BRIEF_WATCH: Duration = Duration::from_secs(3);
 /// After a watch that takes longer than this, the command's copy of the metadata is too old.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 /// The longest watch: a broker session, and the time to notice a silent broker.
@@ -34,28 +34,17 @@ const WATCH_MAX: Duration = Duration::from_millis(MEASURING_MS_MIN);
 
 /// The results of a watch.
 #[derive(Default)]
-pub(super) struct Watched {
+pub(super) struct WatchResult {
+    /// Each diagnosis, with the epoch of its broker.
     diagnoses: Vec<(BrokerEpoch, SickBroker)>,
     measured: Brokers,
-    entrances: Brokers,
+    new_connections: Brokers,
     sampling: Fact<SuspectedBrokers>,
     /// The watch took so long that the caller must look at the cluster again.
     pub(super) took_long: bool,
 }
 
-impl Watched {
-    /// Records the result of the search for sick brokers. `failure` is the last one of any round.
-    fn set_last_round(&mut self, round: SamplingRound, failure: Option<Reason>, image: &Image) {
-        let with_epoch = |sick: SickBroker| Some((image.broker(sick.broker)?.epoch, sick));
-        self.diagnoses = round.diagnoses.into_iter().filter_map(with_epoch).collect();
-
-        let suspects = SuspectedBrokers {
-            brokers: round.stalled_followers,
-            has_sampling_ended: true,
-        };
-        self.sampling = Fact::new(suspects, failure);
-    }
-
+impl WatchResult {
     /// Adds the results to `facts`, except for brokers that have stopped or restarted meanwhile.
     pub(super) fn add_to(self, facts: &mut ClusterFacts, image: &Image) {
         let current = self.diagnoses.iter().filter(|(epoch, diagnosis)| {
@@ -66,7 +55,7 @@ impl Watched {
         facts.quorum.broker_notes.extend(notes);
 
         facts.merge_current_measurements(self.measured, image);
-        facts.merge_current_measurements(self.entrances, image);
+        facts.merge_current_measurements(self.new_connections, image);
         facts.suspected_brokers = self.sampling;
     }
 }
@@ -118,20 +107,20 @@ pub(super) fn watch(
     remote: &Remote,
     seen: &Observation,
     extent: &Extent<'_>,
-) -> Result<Watched, Failure> {
+) -> Result<WatchResult, Failure> {
     let image = seen.image();
     if extent.entrances && !remote.names_brokers() {
-        return Ok(Watched {
-            entrances: network::block_on(registered_listeners(image))?,
-            ..Watched::default()
+        return Ok(WatchResult {
+            new_connections: network::block_on(registered_listeners(image))?,
+            ..WatchResult::default()
         });
     }
 
-    let examines = extent.seeks_sick_brokers(&seen.cluster, image);
+    let samples = extent.seeks_sick_brokers(&seen.cluster, image);
     let measures = extent.log_ends || extent.disks || extent.settings || extent.fenced_brokers;
     let brokers = match remote.brokers()? {
-        Some(brokers) if examines || measures => brokers,
-        _ => return Ok(Watched::default()),
+        Some(brokers) if samples || measures => brokers,
+        _ => return Ok(WatchResult::default()),
     };
     let Some(Listener::Named(listener)) = Listener::with(image, &brokers.addresses) else {
         let why = Reason::Other(
@@ -139,9 +128,9 @@ pub(super) fn watch(
              listeners"
                 .to_owned(),
         );
-        return Ok(Watched {
+        return Ok(WatchResult {
             sampling: Fact::Missing(why),
-            ..Watched::default()
+            ..WatchResult::default()
         });
     };
 
@@ -151,22 +140,23 @@ pub(super) fn watch(
         let pool = Arc::new(Pool::new(settings.clone(), id, Some(listener.to_owned())));
         let hidden = brokers.hidden_topics(settings, image).await;
         let poller = BrokerPoller::new(extent.poller_options(), hidden);
-        let mut measurement = Measurement::new(poller, Arc::clone(&pool));
-        measurement.is_measuring = measures;
-        measurement.poller.set_sampling(examines);
+        let warn_percent = seen.cluster.quorum.disk_warn_percent(image);
+        let mut runner = PollerRunner::new(poller, Arc::clone(&pool), warn_percent);
+        runner.is_measuring = measures;
+        runner.poller.set_sampling(samples);
 
         let start = Instant::now();
-        let entrances = async {
+        let new_connections = async {
             if extent.entrances {
                 let has_tls = settings.protocol().has_tls();
-                brokers.entrances(&pool, image, has_tls).await
+                brokers.test_new_connections(&pool, image, has_tls).await
             } else {
                 Brokers::new()
             }
         };
-        let (polled, entrances) = tokio::join!(poll_brokers(measurement, seen), entrances);
-        Watched {
-            entrances,
+        let (polled, new_connections) = tokio::join!(poll_brokers(runner, seen), new_connections);
+        WatchResult {
+            new_connections,
             took_long: start.elapsed() > STALE_AFTER,
             ..polled
         }
@@ -197,12 +187,11 @@ async fn registered_listeners(image: &Image) -> Brokers {
 
 /// Runs the poller until its measurements and its search for sick brokers have both ended. Each has
 /// its result from its own end, so that neither prolongs the other.
-async fn poll_brokers(mut running: Measurement, seen: &Observation) -> Watched {
+async fn poll_brokers(mut runner: PollerRunner, seen: &Observation) -> WatchResult {
     let image = seen.image();
     let facts = &seen.cluster;
     let is_measured = facts.all_active_brokers_satisfy(image, BrokerFacts::is_replication_measured);
     let offset = facts.source.offset;
-    let warn_percent = facts.quorum.disk_warn_percent(image);
 
     let start = Instant::now();
     let mut is_announced = false;
@@ -216,25 +205,22 @@ async fn poll_brokers(mut running: Measurement, seen: &Observation) -> Watched {
         }
     };
 
-    let mut watched = Watched::default();
+    let mut watched = WatchResult::default();
     let mut sampling_failure = None;
-    while running.is_measuring || running.poller.sampling_due_time().is_some() {
-        match running
-            .next_event(|| (image.clone(), offset), warn_percent)
-            .await
-        {
-            PollerEvent::TickEnded if running.is_measuring => {
-                let present = running.present(image, offset, warn_percent);
-                let limit = match running.poller.remaining_wait(present, is_measured) {
+    while runner.is_measuring || runner.poller.sampling_due_time().is_some() {
+        match runner.next_event(|| (image.clone(), offset)).await {
+            PollerEvent::TickEnded if runner.is_measuring => {
+                let input = runner.input(image, offset);
+                let limit = match runner.poller.remaining_wait(input, is_measured) {
                     MeasuringWait::Long => WATCH_MAX,
-                    MeasuringWait::Briefly => SECOND_LOOK,
-                    MeasuringWait::No => FIRST_LOOK,
+                    MeasuringWait::Briefly => BRIEF_WATCH,
+                    MeasuringWait::No => WATCH_MIN,
                 };
                 if start.elapsed() > limit {
-                    running.is_measuring = false;
-                    watched.measured = running.poller.facts(present);
+                    runner.is_measuring = false;
+                    watched.measured = runner.poller.facts(input);
                 } else {
-                    announce(SECOND_LOOK, "slow, stuck or short of disk space");
+                    announce(BRIEF_WATCH, "slow, stuck or short of disk space");
                 }
             }
             PollerEvent::TickEnded => {}
@@ -244,8 +230,13 @@ async fn poll_brokers(mut running: Measurement, seen: &Observation) -> Watched {
                 // More rounds cannot change the verdict once a broker is hung or unreachable.
                 let is_grave = round.diagnoses.iter().any(|sick| sick.illness.is_grave());
                 if is_grave || !round.has_suspicion || start.elapsed() > WATCH_MAX {
-                    running.poller.set_sampling(false);
-                    watched.set_last_round(round, sampling_failure.take(), image);
+                    runner.poller.set_sampling(false);
+                    round.failure = sampling_failure.take();
+                    watched.sampling = round.suspected_brokers(true);
+                    let with_epoch =
+                        |sick: SickBroker| Some((image.broker(sick.broker)?.epoch, sick));
+                    watched.diagnoses =
+                        round.diagnoses.into_iter().filter_map(with_epoch).collect();
                 } else {
                     announce(STALE_AFTER, "sick");
                 }

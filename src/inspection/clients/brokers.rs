@@ -1,4 +1,8 @@
 //! What only the brokers know: their static configs, and their disks.
+//!
+//! The first queries cannot be polls of the `BrokerPoller`, which needs the metadata: the brokers'
+//! configs are what leads to the controllers, and so to the metadata. A command's poller does not
+//! repeat them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +31,7 @@ use super::permissions;
 
 /// The backoff before a second connection attempt. A broker opens its port a moment after it has
 /// become active.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Brokers {
@@ -39,7 +43,7 @@ pub(crate) struct Brokers {
     pub(crate) has_zookeeper: bool,
     pub(crate) settings: BTreeMap<NodeId, Result<Layers, Reason>>,
     /// How long each broker has taken for its first request.
-    response_ms: BTreeMap<i32, u64>,
+    response_ms: BTreeMap<NodeId, u64>,
     /// The controllers' addresses in the notation of `--bootstrap-controller`; empty if the brokers
     /// do not report them.
     controllers: String,
@@ -69,7 +73,7 @@ pub(crate) async fn query(
     let mut reasons = Vec::new();
     let mut is_refused = false;
     for address in servers {
-        match query_at(settings, address).await {
+        match query_from_bootstrap(settings, address).await {
             Ok(Ok(found)) => return Ok(found),
             Ok(Err(why)) => return Err(FailureKind::Invalid.with(format!("{address} {why}"))),
             Err(error) => {
@@ -92,7 +96,7 @@ pub(crate) async fn query(
     Err(kind.with(text))
 }
 
-async fn query_at(
+async fn query_from_bootstrap(
     settings: &PeerSettings,
     address: &HostPort,
 ) -> Result<Result<Brokers, UnusableBroker>, PeerError> {
@@ -122,13 +126,13 @@ async fn query_at(
     for (id, (time, described)) in answers {
         all.insert(id, described.map(|description| description.broker));
         if let Ok(time) = time {
-            response_ms.insert(id.0, time.as_millis() as u64);
+            response_ms.insert(id, time.as_millis() as u64);
         }
     }
 
     let mut results = all.iter();
     let silent = results.find_map(|(id, result)| Some((*id, result.as_ref().err()?.clone())));
-    let min_isr = |configs| value(configs, MIN_ISR)?.parse().ok();
+    let min_isr = |configs| effective_value(configs, MIN_ISR)?.parse().ok();
     let values = all.values().flatten().map(min_isr);
     let values: BTreeSet<usize> = Option::from_iter(values).unwrap_or_default();
     let note = match (&silent, values.first().zip(values.last())) {
@@ -142,12 +146,14 @@ async fn query_at(
     };
 
     Ok(Ok(Brokers {
-        denial: denial(&pool, &targets, &all).await,
+        denial: find_total_denial(&pool, &targets, &all).await,
         cluster_id: cluster.id,
         addresses: cluster.controllers,
         entrance: address.clone(),
         has_zookeeper: connection.has_zookeeper(),
-        controllers: controllers(&mut connection, &all).await.unwrap_or_default(),
+        controllers: find_controller_addresses(&mut connection, &all)
+            .await
+            .unwrap_or_default(),
         settings: all,
         response_ms,
         min_isr: if silent.is_none() {
@@ -161,7 +167,7 @@ async fn query_at(
 
 /// Finds out whether the principal lacks DESCRIBE_CONFIGS and DESCRIBE on the cluster. With one of
 /// them, the brokers still serve, and only some checks are skipped.
-async fn denial(
+async fn find_total_denial(
     pool: &Pool,
     targets: &[Target],
     settings: &BTreeMap<NodeId, Result<Layers, Reason>>,
@@ -196,7 +202,7 @@ fn pool_for(
 /// Connects to a broker, and tries again after a failure. `has_failed` says that the earlier query
 /// of this broker has failed, which counts as the first attempt. If that query has worked, a
 /// connection is opened only to read the TLS certificate.
-async fn try_twice(
+async fn connect_with_retry(
     pool: &Pool,
     to: &Target,
     has_tls: bool,
@@ -208,12 +214,12 @@ async fn try_twice(
     if !has_failed && let Ok(seen) = pool.connect(to).await {
         return Ok(seen);
     }
-    tokio::time::sleep(RETRY_PAUSE).await;
+    tokio::time::sleep(RETRY_BACKOFF).await;
     pool.connect(to).await
 }
 
 /// The effective value of the config `key`.
-fn value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
+fn effective_value<'a>(settings: &'a Layers, key: &str) -> Option<&'a str> {
     Some(&settings.get(key)?.first()?.value)
 }
 
@@ -243,7 +249,10 @@ impl Brokers {
 
     /// Checks whether clients can connect to each active broker at the listener of `pool`, which is
     /// that of the bootstrap address. A broker whose query has failed gets a second attempt.
-    pub(crate) async fn entrances(
+    ///
+    /// All brokers are tested at once. As jobs of the poller, the tests of a large cluster would
+    /// take the place of its other queries, of which a command has time for only a few rounds.
+    pub(crate) async fn test_new_connections(
         &self,
         pool: &Arc<Pool>,
         image: &Image,
@@ -260,8 +269,11 @@ impl Brokers {
                 ..BrokerFacts::default()
             };
             Some(async move {
-                facts.add_handshake(try_twice(&pool, &to, has_tls, has_failed).await, true);
-                (to.id, facts)
+                facts.add_handshake(
+                    connect_with_retry(&pool, &to, has_tls, has_failed).await,
+                    true,
+                );
+                (to.id.0, facts)
             })
         });
 
@@ -351,7 +363,7 @@ impl Brokers {
 
 /// Finds the controllers' addresses. The brokers' configs come first, because DescribeQuorum needs
 /// a leader.
-async fn controllers(
+async fn find_controller_addresses(
     broker: &mut Connection,
     all: &BTreeMap<NodeId, Result<Layers, Reason>>,
 ) -> Option<String> {

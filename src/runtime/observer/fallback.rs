@@ -30,13 +30,13 @@ use crate::runtime::monitor::Monitor;
 use crate::runtime::poller::PollerSetup;
 use crate::runtime::{parts, systemd, thread};
 
-const PERIOD: Duration = Duration::from_secs(1);
+const READ_INTERVAL: Duration = Duration::from_secs(1);
 /// The request timeout, after which the next broker gets the queries.
 const TIMEOUT: Duration = Duration::from_secs(4);
 const TICK: Duration = Duration::from_millis(250);
 /// The longest backoff. A broker logs each failed authentication, so the backoff after a failure
 /// doubles up to this limit.
-const PAUSE_MAX: Duration = Duration::from_secs(16);
+const BACKOFF_MAX: Duration = Duration::from_secs(16);
 /// An HTTP client can ask for a full reading of the brokers' metadata. The next full reading waits
 /// for this multiple of the last one's duration, but at most for [`REST_MAX`].
 const REST_FACTOR: u32 = 4;
@@ -86,13 +86,13 @@ impl Observer {
 
         let config = &self.client.config;
         let cluster_id = self.cluster_id.clone().unwrap_or_default();
-        let mut login = entrance.client.settings.clone();
+        let mut client_config = entrance.client.settings.clone();
         if !entrance.client.has_timeout {
-            login.request_timeout = TIMEOUT;
+            client_config.request_timeout = TIMEOUT;
         }
 
         let fallback = Fallback {
-            login,
+            client_config,
             servers: entrance.client.servers.clone(),
             settings: Arc::new(parts::settings(config, &cluster_id)),
             identity: Status {
@@ -126,7 +126,7 @@ impl Observer {
 
 struct Fallback {
     /// The connection settings and credentials for the brokers.
-    login: PeerSettings,
+    client_config: PeerSettings,
     servers: Vec<HostPort>,
     /// A status with the identity of this observer. The cluster id is empty if it is unknown.
     identity: Status,
@@ -168,7 +168,7 @@ impl Fallback {
                 Some(Err(why)) => {
                     tracing::warn!("Stopped reading metadata from the brokers: {why:#}");
                     shown = None;
-                    sleep(PAUSE_MAX).await;
+                    sleep(BACKOFF_MAX).await;
                 }
                 None => {
                     shown = None;
@@ -216,21 +216,22 @@ impl Fallback {
             cluster_id.clone_from(&self.identity.cluster_id);
         }
 
-        let mut view = ClientView::new(self.login.clone(), self.servers.clone(), cluster_id);
+        let mut view =
+            ClientView::new(self.client_config.clone(), self.servers.clone(), cluster_id);
         view.records = Some(Vec::new());
-        let mut pause = PERIOD;
+        let mut backoff = READ_INTERVAL;
         loop {
             let status = self.log.status();
             let has_state = status.is_current && !status.lacks_content();
             if !has_state || view.report().await.is_some() {
                 match view.renew(Depth::Due).await {
                     Ok(()) if view.limits.is_current || !has_state => return view,
-                    Err(why) if pause == PERIOD => tracing::warn!("{why}; trying again"),
+                    Err(why) if backoff == READ_INTERVAL => tracing::warn!("{why}; trying again"),
                     _ => {}
                 }
             }
-            sleep(pause).await;
-            pause = PAUSE_MAX.min(2 * pause);
+            sleep(backoff).await;
+            backoff = BACKOFF_MAX.min(2 * backoff);
         }
     }
 
@@ -239,7 +240,7 @@ impl Fallback {
     /// of the cluster.
     async fn serve(&self, shown: &mut Option<Shown>) -> anyhow::Result<()> {
         let mut view = self.first_view().await;
-        view.has_other_sight = false;
+        view.has_visibility_changed = false;
         let state = view.records.replace(Vec::new()).unwrap_or_default();
         let mut journal = Journal::create(&self.dir, state, self.clock.now().wall)?;
 
@@ -257,10 +258,10 @@ impl Fallback {
 
         if self.measures {
             PollerSetup {
-                settings: self.login.clone(),
+                settings: self.client_config.clone(),
                 listener: None,
                 has_http: true,
-                is_at_entrance: true,
+                is_bootstrap_listener: true,
                 controller: None,
             }
             .spawn(&live);
@@ -283,11 +284,11 @@ impl Fallback {
         journal: &mut Journal,
         began: &Cell<Instant>,
     ) -> anyhow::Result<()> {
-        let mut pause = PERIOD;
+        let mut backoff = READ_INTERVAL;
         let mut is_wanted = false;
         let mut next_whole = Instant::now();
         while !journal.is_full() {
-            let due = began.get() + pause;
+            let due = began.get() + backoff;
             if !is_wanted {
                 is_wanted = timeout_at(due, live.source().wanted()).await.is_ok();
             }
@@ -297,17 +298,17 @@ impl Fallback {
             let is_whole = is_wanted && next_whole <= began.get();
             let depth = if is_whole { Depth::All } else { Depth::Due };
             let result = view.renew(depth).await;
-            if view.has_other_sight {
+            if view.has_visibility_changed {
                 break;
             }
 
             if is_whole {
-                let rest = (REST_FACTOR * began.get().elapsed()).clamp(PERIOD, REST_MAX);
+                let rest = (REST_FACTOR * began.get().elapsed()).clamp(READ_INTERVAL, REST_MAX);
                 (is_wanted, next_whole) = (false, Instant::now() + rest);
             }
-            pause = match result {
-                Ok(()) => PERIOD,
-                Err(_) => PAUSE_MAX.min(2 * pause),
+            backoff = match result {
+                Ok(()) => READ_INTERVAL,
+                Err(_) => BACKOFF_MAX.min(2 * backoff),
             };
 
             let changes = view.records.replace(Vec::new()).unwrap_or_default();
@@ -323,7 +324,7 @@ impl Fallback {
     /// `began` is the start of the last reading.
     async fn keep_status_fresh(&self, live: &Live, began: &Cell<Instant>) {
         loop {
-            sleep(PERIOD).await;
+            sleep(READ_INTERVAL).await;
             let mut source = Source::clone(&live.source().get());
             if let SourceKind::Brokers(limits) = &mut source.kind
                 && limits.refresh_error.is_none()

@@ -20,7 +20,7 @@ use crate::runtime::client_reload;
 use crate::runtime::logins::broker_client;
 use crate::runtime::poller::PollerSetup;
 
-const PAUSE: Duration = Duration::from_secs(1);
+const LISTENER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const TOKEN_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The client and the brokers of `--bootstrap-server`. The poller uses them unless configs name
@@ -39,26 +39,26 @@ pub struct Entrance {
     pub why_hidden: Option<Failure>,
 }
 
-fn config_value<'a>(own: &'a Client, key: &str) -> Option<&'a str> {
-    Some(own.config.originals.get(key)?.0.trim())
+fn config_value<'a>(observer: &'a Client, key: &str) -> Option<&'a str> {
+    Some(observer.config.originals.get(key)?.0.trim())
 }
 
 /// Whether this observer measures the brokers. Only HTTP shows the measurements.
-pub(super) fn measures(own: &Client) -> bool {
-    let action = config_value(own, SICK_ACTION);
-    own.secured.http.is_some() && SickBrokerAction::of(action) != SickBrokerAction::Off
+pub(super) fn measures(observer: &Client) -> bool {
+    let action = config_value(observer, SICK_ACTION);
+    observer.secured.http.is_some() && SickBrokerAction::of(action) != SickBrokerAction::Off
 }
 
 /// Starts the poller, if the observer measures. Its task ends with the process.
-pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
-    if !measures(own) {
+pub(super) fn spawn(observer: &Client, bootstrap: Option<Entrance>, live: &Arc<Live>) {
+    if !measures(observer) {
         return;
     }
 
-    let file = config_value(own, BROKER_CLIENT_CONFIG);
+    let file = config_value(observer, BROKER_CLIENT_CONFIG);
     let (client, mut findings) = file.map(broker_client).unwrap_or_default();
-    own.config.provided.hide(&mut findings);
-    own.config.redaction.apply(&mut findings);
+    observer.config.provided.hide(&mut findings);
+    observer.config.redaction.apply(&mut findings);
     for finding in &findings {
         tracing::warn!("{finding}");
     }
@@ -66,24 +66,24 @@ pub(super) fn spawn(own: &Client, given: Option<Entrance>, live: &Arc<Live>) {
         return tracing::warn!("Sick brokers may go unnoticed: {BROKER_CLIENT_CONFIG} is invalid");
     }
 
-    let listener = config_value(own, BROKER_CLIENT_LISTENER).map(str::to_owned);
+    let listener = config_value(observer, BROKER_CLIENT_LISTENER).map(str::to_owned);
     let live = Arc::clone(live);
-    if let Some(entrance) = given
+    if let Some(entrance) = bootstrap
         && listener.is_none()
     {
         tokio::spawn(async move {
-            let listener = entrance.listener(&live).await;
-            run(Some(entrance.client), Some(listener), true, live).await;
+            let listener = entrance.await_listener(&live).await;
+            start_with_token(Some(entrance.client), Some(listener), true, live).await;
         });
     } else {
-        tokio::spawn(run(client, listener, false, live));
+        tokio::spawn(start_with_token(client, listener, false, live));
     }
 }
 
 impl Entrance {
     /// Waits until the metadata has a listener with the security protocol of the client. One with a
     /// known address comes first: the brokers may have been down at the start, and listed none.
-    async fn listener(&self, live: &Live) -> String {
+    async fn await_listener(&self, live: &Live) -> String {
         let protocol = self.client.settings.protocol().id();
         let is_known = |endpoint: &Endpoint| {
             let mut known = self.addresses.values().chain(&self.client.servers);
@@ -105,16 +105,16 @@ impl Entrance {
 
             // An image must not be kept during a wait.
             drop(published);
-            sleep(PAUSE).await;
+            sleep(LISTENER_CHECK_INTERVAL).await;
         }
     }
 }
 
 /// Starts the poller as soon as the client has its OAUTHBEARER token, if it needs one.
-async fn run(
+async fn start_with_token(
     client: Option<Client>,
     listener: Option<String>,
-    is_at_entrance: bool,
+    is_bootstrap_listener: bool,
     live: Arc<Live>,
 ) {
     while let Some(client) = &client
@@ -124,14 +124,14 @@ async fn run(
         sleep(TOKEN_BACKOFF).await;
     }
 
-    let duty = PollerSetup {
+    let setup = PollerSetup {
         settings: client.map_or_else(PeerSettings::for_brokers, |client| {
             client_reload::keep_current(client, || ())
         }),
         listener,
         has_http: true,
-        is_at_entrance,
+        is_bootstrap_listener,
         controller: None,
     };
-    duty.spawn(&live);
+    setup.spawn(&live);
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
-use kraftd_core::types::log_end::{LogEnd, NoLogEnd};
+use kraftd_core::types::log_end::NoLogEnd;
 use kraftd_core::types::{ErrorCode, NodeId};
 use kraftd_diagnosis::facts::poller::job::{
-    FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, OwnTopic, PartitionProbe, QueriedOffsets,
-    Task, TransactionOffsets,
+    FOLLOWER_LATE_AFTER_MS, GroupProbe, Job, Outcome, PartitionProbe, QueriedOffsets, Task,
+    TransactionOffsets,
 };
 use kraftd_network::client::brokers::{Edge, Pool, Target};
 use kraftd_network::client::catch_panic;
@@ -18,18 +18,16 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 /// The maximum number of delayed partitions whose followers one job queries.
-const DELAYED_MAX: usize = 4;
-
-type LogEnds = Result<Vec<Result<LogEnd, NoLogEnd>>, Reason>;
+const DELAYED_PARTITIONS_MAX: usize = 4;
 
 /// The connections and broker addresses that one job needs. A job can take long, so this keeps no
 /// metadata image.
-pub(super) struct Runner {
+pub(super) struct JobRunner {
     pool: Arc<Pool>,
-    brokers: BTreeMap<i32, Target>,
+    brokers: BTreeMap<NodeId, Target>,
 }
 
-impl Runner {
+impl JobRunner {
     pub(super) fn new(pool: &Arc<Pool>, image: &Image, job: &Job) -> Self {
         let probes = match &job.task {
             Task::FindLateFollowers(probes) | Task::MeasureLag(probes) => &probes[..],
@@ -37,7 +35,7 @@ impl Runner {
         };
         let peers = probes.iter().flat_map(|probe| &probe.peers);
         let ids = peers.chain([&job.broker]);
-        let brokers = ids.filter_map(|id| Some((*id, pool.target(image.broker(NodeId(*id))?))));
+        let brokers = ids.filter_map(|id| Some((*id, pool.target(image.broker(*id)?))));
         Self {
             pool: Arc::clone(pool),
             brokers: brokers.collect(),
@@ -69,39 +67,31 @@ impl Runner {
                 let time = self.pool.response_time(broker).await;
                 Outcome::ResponseMs(time.map(|time| time.as_millis() as u64))
             }
-            Task::DescribeGroups(probes) => Outcome::Groups(self.groups(broker, probes).await),
+            Task::DescribeGroups(probes) => {
+                Outcome::Groups(self.describe_groups(broker, probes).await)
+            }
             Task::FindOpenTransactions(probes) => Outcome::TransactionOffsets(Box::new(
                 self.transaction_offsets(broker, probes).await,
             )),
-            Task::ListTopics(names) => Outcome::Topics(self.own_topics(broker, names).await),
+            Task::ListTopics(names) => Outcome::Topics(self.pool.topics(broker, names).await),
             Task::Sample(queries) => Outcome::Sample(self.pool.sample(broker, queries).await),
             Task::FindLateFollowers(probes) => {
                 Outcome::LogEndOffsets(self.find_late_followers(broker, probes).await)
             }
             Task::MeasureLag(probes) => {
-                let mut ends = self.own_ends(broker, probes, Edge::End).await;
+                let mut ends = read_offsets(&self.pool, broker, probes, Edge::End).await;
                 let has_end = |probe: &&PartitionProbe| ends.offset_at(probe, job.broker).is_some();
                 let known = Vec::from_iter(probes.iter().filter(has_end));
-                self.add_peers(&mut ends, &known).await;
+                self.add_peer_log_ends(&mut ends, &known).await;
                 Outcome::LogEndOffsets(ends)
             }
         }
     }
 
-    async fn own_topics(&self, broker: &Target, names: &[String]) -> Result<Vec<OwnTopic>, Reason> {
-        let topics = self.pool.topics(broker, names).await?.into_iter();
-        let own_topics = topics.map(|topic| OwnTopic {
-            name: topic.name,
-            is_denied: topic.is_denied,
-            partitions: topic.partitions,
-        });
-        Ok(own_topics.collect())
-    }
-
     /// Describes the groups in `probes` at `broker`, their coordinator, and returns the error code
     /// of each. The result is `None` for a group whose partition has got another leader since the
     /// job was planned, because `NOT_COORDINATOR` is then no fault.
-    async fn groups(
+    async fn describe_groups(
         &self,
         broker: &Target,
         probes: &[GroupProbe],
@@ -133,49 +123,27 @@ impl Runner {
         broker: &Target,
         probes: &[PartitionProbe],
     ) -> TransactionOffsets {
-        let id = broker.id.0;
+        let id = broker.id;
         let select = |is_wanted: &dyn Fn(&&PartitionProbe) -> bool| {
             Vec::from_iter(probes.iter().filter(is_wanted).cloned())
         };
 
-        let watermarks = self.own_ends(broker, probes, Edge::HighWatermark).await;
+        let watermarks = read_offsets(&self.pool, broker, probes, Edge::HighWatermark).await;
         let written = select(&|probe| watermarks.offset_at(probe, id) > Some(0));
-        let stable = self.own_ends(broker, &written, Edge::Stable).await;
+        let stable = read_offsets(&self.pool, broker, &written, Edge::Stable).await;
 
         let blocked = select(&|probe| {
             let watermark = watermarks.offset_at(probe, id);
             let ends = stable.offset_at(probe, id).zip(watermark);
             ends.is_some_and(|(stable, watermark)| stable < watermark)
         });
-        let starts = self.own_ends(broker, &blocked, Edge::Start).await;
+        let starts = read_offsets(&self.pool, broker, &blocked, Edge::Start).await;
 
         TransactionOffsets {
             high_watermarks: watermarks,
             last_stable_offsets: stable,
             log_start_offsets: starts,
         }
-    }
-
-    /// Queries one offset of each partition from the replica on `broker`.
-    async fn own_ends(
-        &self,
-        broker: &Target,
-        probes: &[PartitionProbe],
-        edge: Edge,
-    ) -> QueriedOffsets {
-        let mut ends = QueriedOffsets::default();
-        let start = Instant::now();
-        if probes.is_empty() {
-            return ends;
-        }
-
-        let result = offsets(&self.pool, broker, probes, edge).await;
-        match &result {
-            Ok(_) => ends.round_trip_ms = start.elapsed().as_millis().try_into().ok(),
-            Err(failure) => ends.failure = Some(failure.clone()),
-        }
-        add(&mut ends, broker.id, probes, result);
-        ends
     }
 
     /// Looks for late followers of `leader`. Only the followers of a partition whose high watermark
@@ -185,14 +153,14 @@ impl Runner {
         leader: &Target,
         probes: &[PartitionProbe],
     ) -> QueriedOffsets {
-        let mut ends = self.own_ends(leader, probes, Edge::End).await;
-        let id = leader.id.0;
+        let mut ends = read_offsets(&self.pool, leader, probes, Edge::End).await;
+        let id = leader.id;
         if !ends.denied_topics.is_empty() || ends.offsets.values().all(|end| *end == 0) {
             return ends;
         }
 
         sleep(Duration::from_millis(FOLLOWER_LATE_AFTER_MS)).await;
-        let committed = self.own_ends(leader, probes, Edge::HighWatermark).await;
+        let committed = read_offsets(&self.pool, leader, probes, Edge::HighWatermark).await;
         let mut delayed = Vec::new();
         for probe in probes {
             let watermark = committed.offset_at(probe, id);
@@ -207,45 +175,60 @@ impl Runner {
             }
         }
 
-        delayed.truncate(DELAYED_MAX);
-        self.add_peers(&mut ends, &delayed).await;
+        delayed.truncate(DELAYED_PARTITIONS_MAX);
+        self.add_peer_log_ends(&mut ends, &delayed).await;
         ends
     }
 
     /// Adds the log end offsets of the other replicas of `probes` to `ends`. All brokers are
     /// queried at the same time, so that no log looks longer only because it was read later.
-    async fn add_peers(&self, ends: &mut QueriedOffsets, probes: &[&PartitionProbe]) {
+    async fn add_peer_log_ends(&self, ends: &mut QueriedOffsets, probes: &[&PartitionProbe]) {
         let mut queries = JoinSet::new();
         for (id, broker) in &self.brokers {
-            let own = probes.iter().filter(|probe| probe.peers.contains(id));
-            let own = Vec::from_iter(own.copied().cloned());
-            if !own.is_empty() {
+            let peer_probes = probes.iter().filter(|probe| probe.peers.contains(id));
+            let peer_probes = Vec::from_iter(peer_probes.copied().cloned());
+            if !peer_probes.is_empty() {
                 let pool = Arc::clone(&self.pool);
                 let broker = broker.clone();
                 queries.spawn(async move {
-                    let result = offsets(&pool, &broker, &own, Edge::End).await;
-                    (broker.id, result, own)
+                    read_offsets(&pool, &broker, &peer_probes, Edge::End).await
                 });
             }
         }
 
-        for (id, result, own) in queries.join_all().await {
-            add(ends, id, &own, result);
+        for peer_ends in queries.join_all().await {
+            ends.offsets.extend(peer_ends.offsets);
+            ends.denied_topics.extend(peer_ends.denied_topics);
         }
     }
 }
 
-async fn offsets(pool: &Pool, broker: &Target, probes: &[PartitionProbe], edge: Edge) -> LogEnds {
-    let partitions = Vec::from_iter(probes.iter().map(|probe| probe.partition.clone()));
-    pool.offsets(broker, &partitions, edge).await
-}
+/// Reads one offset of each partition from the replica on `broker`.
+async fn read_offsets(
+    pool: &Pool,
+    broker: &Target,
+    probes: &[PartitionProbe],
+    edge: Edge,
+) -> QueriedOffsets {
+    let mut ends = QueriedOffsets::default();
+    if probes.is_empty() {
+        return ends;
+    }
 
-fn add(ends: &mut QueriedOffsets, broker: NodeId, probes: &[PartitionProbe], result: LogEnds) {
+    let start = Instant::now();
+    let partitions = Vec::from_iter(probes.iter().map(|probe| probe.partition.clone()));
+    let result = pool.offsets(broker, &partitions, edge).await;
+    match &result {
+        Ok(_) => ends.round_trip_ms = start.elapsed().as_millis().try_into().ok(),
+        Err(failure) => ends.failure = Some(failure.clone()),
+    }
+
     for (probe, found) in probes.iter().zip(result.unwrap_or_default()) {
         match found {
-            Ok(log) => ends.offsets.extend([((probe.key(), broker.0), log.end)]),
+            Ok(log) => ends.offsets.extend([((probe.key(), broker.id), log.end)]),
             Err(NoLogEnd::Denied) => ends.denied_topics.extend([probe.partition.topic_id]),
             Err(_) => {}
         }
     }
+    ends
 }

@@ -16,7 +16,6 @@ use kraftd_core::controller::protections::{
 };
 use kraftd_core::image::Image;
 use kraftd_core::types::{self, Offset};
-use kraftd_diagnosis::Fact;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::node::quorum_view;
 use kraftd_diagnosis::facts::poller::job::{Job, Outcome, PollerOptions, TICK_MS};
@@ -27,16 +26,16 @@ use kraftd_network::client::brokers::Pool;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use self::jobs::Runner;
+use self::jobs::JobRunner;
 use super::protections::{keep_trying, rights_of};
 use super::{clock, thread};
 use crate::inspection::source::live::Live;
 
 const TICK: Duration = Duration::from_millis(TICK_MS);
-/// The number of ticks after which a node publishes its readings.
+/// The number of ticks after which a node publishes its measurements.
 const TICKS_PER_REPORT: usize = 4;
 
-/// Why [`Measurement::next_event`] has returned.
+/// Why [`PollerRunner::next_event`] has returned.
 pub enum PollerEvent {
     /// A tick of [`TICK_MS`] has passed.
     TickEnded,
@@ -45,10 +44,13 @@ pub enum PollerEvent {
 }
 
 /// A poller with its connections to the brokers and its running jobs.
-pub struct Measurement {
+pub struct PollerRunner {
     pub poller: BrokerPoller,
-    /// Whether a tick starts the due jobs of the polls. The search for sick brokers goes on without.
+    /// Whether each tick starts the jobs that are due. This does not affect the search for sick
+    /// brokers.
     pub is_measuring: bool,
+    /// The disk usage, in percent, at which a volume causes a warning.
+    pub warn_percent: i64,
     pool: Arc<Pool>,
     start: Instant,
     /// The end of the present tick; `None` between two ticks.
@@ -56,11 +58,12 @@ pub struct Measurement {
     jobs: JoinSet<(Job, Outcome)>,
 }
 
-impl Measurement {
-    pub fn new(poller: BrokerPoller, pool: Arc<Pool>) -> Self {
+impl PollerRunner {
+    pub fn new(poller: BrokerPoller, pool: Arc<Pool>, warn_percent: i64) -> Self {
         Self {
             poller,
             is_measuring: true,
+            warn_percent,
             pool,
             start: Instant::now(),
             tick_end: None,
@@ -70,16 +73,11 @@ impl Measurement {
 
     /// Builds the poller's input from the metadata and the current time. `offset` is that of the
     /// image in the metadata log.
-    pub fn present<'a>(
-        &self,
-        image: &'a Image,
-        offset: Option<Offset>,
-        warn_percent: i64,
-    ) -> PollerInput<'a> {
+    pub fn input<'a>(&self, image: &'a Image, offset: Option<Offset>) -> PollerInput<'a> {
         PollerInput {
             image,
             metadata_offset: offset,
-            warn_percent,
+            warn_percent: self.warn_percent,
             now: self.now(),
         }
     }
@@ -101,21 +99,20 @@ impl Measurement {
     pub async fn next_event(
         &mut self,
         metadata: impl Fn() -> (Image, Option<Offset>),
-        warn_percent: i64,
     ) -> PollerEvent {
         loop {
-            self.start_jobs(&metadata, warn_percent);
+            self.start_jobs(&metadata);
             let tick_end = *self.tick_end.get_or_insert_with(|| Instant::now() + TICK);
 
             while let Some((job, outcome)) = self.next_outcome(tick_end).await {
                 let (image, offset) = metadata();
-                let present = self.present(&image, offset, warn_percent);
-                self.poller.handle_outcome(job, outcome, present);
+                let input = self.input(&image, offset);
+                self.poller.handle_outcome(job, outcome, input);
             }
 
             let (image, offset) = metadata();
-            let present = self.present(&image, offset, warn_percent);
-            if let Some(round) = self.poller.finish_sampling_round(present) {
+            let input = self.input(&image, offset);
+            if let Some(round) = self.poller.finish_sampling_round(input) {
                 return PollerEvent::RoundEnded(round);
             }
             if tick_end <= Instant::now() {
@@ -125,17 +122,17 @@ impl Measurement {
         }
     }
 
-    fn start_jobs(&mut self, metadata: impl Fn() -> (Image, Option<Offset>), warn_percent: i64) {
+    fn start_jobs(&mut self, metadata: impl Fn() -> (Image, Option<Offset>)) {
         let (image, offset) = metadata();
-        let present = self.present(&image, offset, warn_percent);
-        let mut jobs = self.poller.start_sampling_round(present);
+        let input = self.input(&image, offset);
+        let mut jobs = self.poller.start_sampling_round(input);
         if self.is_measuring && self.tick_end.is_none() {
-            jobs.extend(self.poller.start_due_jobs(present));
+            jobs.extend(self.poller.start_due_jobs(input));
         }
 
         for job in jobs {
-            let runner = Runner::new(&self.pool, &image, &job);
-            self.jobs.spawn(Box::pin(runner.run(job)));
+            let job_runner = JobRunner::new(&self.pool, &image, &job);
+            self.jobs.spawn(Box::pin(job_runner.run(job)));
         }
     }
 
@@ -161,8 +158,8 @@ pub(super) struct PollerSetup {
     pub(super) settings: PeerSettings,
     pub(super) listener: Option<String>,
     /// Whether `listener` is the listener of `--bootstrap-server`.
-    pub(super) is_at_entrance: bool,
-    /// Whether the node serves HTTP. Otherwise only commands see the readings, and they ask the
+    pub(super) is_bootstrap_listener: bool,
+    /// Whether the node serves HTTP. Otherwise only commands see the measurements, and they ask the
     /// active controller.
     pub(super) has_http: bool,
     /// The settings of the controller; `None` for an observer.
@@ -170,28 +167,28 @@ pub(super) struct PollerSetup {
 }
 
 impl PollerSetup {
-    /// The duty of a controller. Without `credentials`, it connects to the brokers with PLAINTEXT.
+    /// The setup of a controller. Without `credentials`, it connects to the brokers with PLAINTEXT.
     pub(super) fn of_controller(
-        own: &Settings,
+        controller: &Settings,
         credentials: Option<PeerSettings>,
         has_http: bool,
     ) -> Self {
-        let listener = own.static_configs.get(BROKER_CLIENT_LISTENER);
+        let listener = controller.static_configs.get(BROKER_CLIENT_LISTENER);
         Self {
             settings: credentials.unwrap_or_else(PeerSettings::for_brokers),
             listener: listener.map(|name| name.trim().to_owned()),
-            is_at_entrance: false,
+            is_bootstrap_listener: false,
             has_http,
-            controller: Some(own.clone()),
+            controller: Some(controller.clone()),
         }
     }
 
     /// Starts the poller on its own thread, because a search of all partitions must not delay the
     /// sockets.
     pub(super) fn spawn(self, live: &Arc<Live>) {
-        if let Some(own) = &self.controller {
+        if let Some(controller) = &self.controller {
             live.update_report(|report| {
-                report.settings = settings::controller_settings_from(|key| own.value(key))
+                report.settings = settings::controller_settings_from(|key| controller.value(key))
             });
         }
 
@@ -204,88 +201,89 @@ impl PollerSetup {
     }
 
     async fn run(self, live: Weak<Live>) {
-        let Some(own) = &self.controller else {
+        let Some(controller) = &self.controller else {
             return self.poll_brokers(live).await;
         };
         tokio::join!(
             super::own_facts::keep_current(live.clone()),
-            keep_trying(live.clone(), own, &self.settings),
+            keep_trying(live.clone(), controller, &self.settings),
             self.poll_brokers(live.clone()),
         );
     }
 
-    fn start_poller(&self, live: &Live) -> Measurement {
+    fn start_poller(&self, live: &Live, warn_percent: i64) -> PollerRunner {
         let options = PollerOptions {
-            uses_client_listener: self.is_at_entrance,
+            uses_client_listener: self.is_bootstrap_listener,
             has_tls: self.settings.protocol().has_tls(),
             ..PollerOptions::default()
         };
         let cluster_id = live.status().cluster_id.clone();
         let pool = Pool::new(self.settings.clone(), cluster_id, self.listener.clone());
-        Measurement::new(BrokerPoller::new(options, BTreeSet::new()), Arc::new(pool))
+        let poller = BrokerPoller::new(options, BTreeSet::new());
+        PollerRunner::new(poller, Arc::new(pool), warn_percent)
     }
 
     /// Runs the poller whenever this node needs it, and publishes its results, until the node ends.
     async fn poll_brokers(&self, live: Weak<Live>) {
-        let mut running: Option<Measurement> = None;
+        let mut runner: Option<PollerRunner> = None;
         let mut was_measuring = false;
         let mut next_warning_at = Instant::now();
-        let mut rights = None;
+        let mut permissions = None;
         let mut credentials = self.settings.outgoing.watch();
         while let Some(live) = live.upgrade() {
-            let before = rights.replace(rights_of(&live.published().image));
-            let has_other_rights =
+            let before = permissions.replace(rights_of(&live.published().image));
+            let have_permissions_changed =
                 before.is_some_and(|have_changed| have_changed(&live.published().image));
-            if let Some(running) = &mut running
-                && (credentials.take_change() || has_other_rights)
+            if let Some(runner) = &mut runner
+                && (credentials.take_change() || have_permissions_changed)
             {
-                running.forget_denials();
+                runner.forget_denials();
             }
 
-            // The facts tell for how long they were measured, so each period gets a new poller.
+            // The facts tell for how long they were measured, so the poller starts anew when the
+            // measuring begins.
             let measures = self.measures(&live);
             if measures != was_measuring {
                 was_measuring = measures;
-                running = None;
+                runner = None;
                 live.set_measured(Brokers::new(), Default::default());
             }
 
             let samples = self.controller.is_none() && sickness::is_needed(&live);
             if !samples {
-                live.set_sampled(Fact::default());
+                live.set_sampled(None);
             }
             if !measures && !samples {
-                running = None;
+                runner = None;
                 sleep(TICK * TICKS_PER_REPORT as u32).await;
                 continue;
             }
 
-            let running = running.get_or_insert_with(|| self.start_poller(&live));
-            running.poller.set_sampling(samples);
-            if measures {
-                live.set_broker_pool(&running.pool);
-            }
-
             let warn_percent =
                 quorum_view(&live.status()).disk_warn_percent(&live.published().image);
+            let runner = runner.get_or_insert_with(|| self.start_poller(&live, warn_percent));
+            runner.warn_percent = warn_percent;
+            runner.poller.set_sampling(samples);
+            if measures {
+                live.set_broker_pool(&runner.pool);
+            }
+
             let metadata = || {
                 let published = live.published();
                 (published.image.clone(), live.log_offset(&published))
             };
             for _ in 0..TICKS_PER_REPORT {
                 // Some polls search all partitions, so they pause during a large change.
-                running.is_measuring = measures && live.activity().allows_search(Instant::now());
-                while let PollerEvent::RoundEnded(round) =
-                    running.next_event(metadata, warn_percent).await
-                {
+                runner.is_measuring = measures && live.activity().allows_search(Instant::now());
+                while let PollerEvent::RoundEnded(round) = runner.next_event(metadata).await {
                     sickness::publish(&live, round, &mut next_warning_at);
                 }
             }
 
             if measures {
                 let (image, offset) = metadata();
-                let present = running.present(&image, offset, warn_percent);
-                let brokers = running.poller.facts(present);
+                let input = runner.input(&image, offset);
+                let brokers = runner.poller.facts(input);
                 let report = report::encode(&brokers, warn_percent);
                 live.set_measured(brokers, report);
             }

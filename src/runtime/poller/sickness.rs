@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use kraftd_diagnosis::Fact;
 use kraftd_diagnosis::facts::poller::SamplingRound;
 use tokio::time::Instant;
 
-use crate::inspection::source::live::{Live, Sampled};
+use crate::inspection::source::live::Live;
 
 /// The time between two warnings about brokers that cannot be queried.
 const WARN_INTERVAL: Duration = Duration::from_secs(3_600);
@@ -21,11 +20,7 @@ pub(super) fn publish(live: &Live, round: SamplingRound, next_warning_at: &mut I
         tracing::warn!("Sick brokers may go unnoticed: {why}; see docs/observer.md#sick-brokers");
     }
 
-    let sampled = Sampled {
-        diagnoses: round.diagnoses,
-        stalled: round.stalled_followers,
-    };
-    live.set_sampled(Fact::new(sampled, round.failure));
+    live.set_sampled(Some(round));
 }
 
 pub(super) fn is_needed(live: &Live) -> bool {

@@ -101,7 +101,7 @@ impl ReplicaGroup {
         }
     }
 
-    fn progress(&self, broker: i32, is_move: bool, now: Instant) -> Option<Progress> {
+    fn progress(&self, broker: NodeId, is_move: bool, now: Instant) -> Option<Progress> {
         if self.is_lag_unknown() {
             return None;
         }
@@ -119,7 +119,7 @@ impl ReplicaGroup {
             value.saturating_mul(sample_size + self.unsampled_count as i64) / sample_size
         };
         Some(Progress {
-            broker: NodeId(broker),
+            broker: broker.0,
             epoch: self.epoch.0,
             is_move,
             lag: extrapolate(self.lag()),
@@ -136,16 +136,16 @@ impl ReplicaGroup {
 #[derive(Default)]
 pub(super) struct CatchUpTracker {
     /// The out-of-sync replicas, grouped by broker id and by whether a reassignment is adding them.
-    groups: BTreeMap<(i32, bool), ReplicaGroup>,
+    groups: BTreeMap<(NodeId, bool), ReplicaGroup>,
     next_search_at: Instant,
     next_round_at: Instant,
     /// The follower that was queried last. The next round continues after it.
-    last_queried_follower: i32,
+    last_queried_follower: NodeId,
 }
 
 /// Whether broker `id` has an out-of-sync replica of the partition that should be catching up: the
 /// partition has a leader, and the replica is available.
-fn is_lagging(image: &Image, partition: FoundPartition<'_>, id: i32) -> bool {
+fn is_lagging(image: &Image, partition: FoundPartition<'_>, NodeId(id): NodeId) -> bool {
     let state = partition.state;
     state.leader() >= 0
         && state.has_replica(id)
@@ -162,18 +162,18 @@ impl CatchUpTracker {
             group.is_throttled = false;
         }
 
-        let mut leaders_by_group = BTreeMap::<_, BTreeSet<i32>>::new();
+        let mut leaders_by_group = BTreeMap::<_, BTreeSet<NodeId>>::new();
         let partitions = image.partitions_not_fully_in_sync();
         for partition in
             partitions.filter(|partition| !hidden_topics.contains(&partition.topic.id()))
         {
-            let leader = partition.state.leader();
-            let replicas = partition.state.replicas().iter();
-            for &id in replicas.filter(|id| is_lagging(image, partition, **id)) {
-                let group_key = (id, partition.state.adding().contains(&id));
+            let leader = NodeId(partition.state.leader());
+            let replicas = partition.state.replicas().iter().copied().map(NodeId);
+            for id in replicas.filter(|id| is_lagging(image, partition, *id)) {
+                let group_key = (id, partition.state.adding().contains(&id.0));
                 let group = self.groups.entry(group_key).or_default();
                 group.epoch = image
-                    .broker(NodeId(id))
+                    .broker(id)
                     .map(|broker| broker.epoch)
                     .unwrap_or_default();
 
@@ -220,7 +220,7 @@ impl CatchUpTracker {
 
             !group.sampled_replicas.is_empty()
                 && image
-                    .broker(NodeId(id))
+                    .broker(id)
                     .is_some_and(|broker| broker.epoch == group.epoch)
         });
     }
@@ -232,7 +232,7 @@ impl CatchUpTracker {
         pace: Pace,
         hidden_topics: &BTreeSet<Uuid>,
         now: Instant,
-    ) -> Vec<(i32, Task)> {
+    ) -> Vec<(NodeId, Task)> {
         if now < self.next_round_at {
             return Vec::new();
         }
@@ -253,7 +253,7 @@ impl CatchUpTracker {
             Pace::Quick => QUICK_FOLLOWERS_MAX,
             Pace::Steady => STEADY_FOLLOWERS_MAX,
         });
-        self.last_queried_follower = follower_ids.last().copied().unwrap_or(0);
+        self.last_queried_follower = follower_ids.last().copied().unwrap_or_default();
 
         follower_ids
             .into_iter()
@@ -263,19 +263,20 @@ impl CatchUpTracker {
 
     /// Creates the task that reads the log end offsets of the measured replicas of broker `id`, and
     /// of their leaders.
-    fn task_for(&self, image: &Image, id: i32) -> Task {
+    fn task_for(&self, image: &Image, id: NodeId) -> Task {
         let groups = self.groups.range((id, false)..=(id, true));
         let keys = BTreeSet::from_iter(groups.flat_map(|(_, group)| group.sampled_replicas.keys()));
         let partitions = keys.into_iter().filter_map(|key| image.find(*key));
-        let probes = partitions
-            .map(|partition| PartitionProbe::new(partition, vec![partition.state.leader()]));
+        let probes = partitions.map(|partition| {
+            PartitionProbe::new(partition, vec![NodeId(partition.state.leader())])
+        });
         Task::MeasureLag(probes.collect())
     }
 
     /// Adds the log end offsets that a query of follower `id` and of its leaders has returned.
     pub(super) fn add_offsets(
         &mut self,
-        id: i32,
+        id: NodeId,
         probes: &[PartitionProbe],
         queried_offsets: &QueriedOffsets,
         now: Instant,
@@ -337,7 +338,7 @@ impl CatchUpTracker {
         !self.groups.is_empty()
     }
 
-    pub(super) fn is_copying(&self, id: i32) -> bool {
+    pub(super) fn is_copying(&self, id: NodeId) -> bool {
         let mut groups = self.groups.range((id, false)..=(id, true));
         groups.any(|(_, group)| group.has_copied())
     }

@@ -144,7 +144,7 @@ impl BrokerPoll for CoordinatorPoll {
             .topic_by_name(CONSUMER_OFFSETS_TOPIC)?
             .found_partitions();
         let led_partitions =
-            partitions.filter(|partition| partition.state.leader() == context.broker);
+            partitions.filter(|partition| partition.state.leader() == context.broker.0);
         let probes = Vec::from_iter(led_partitions.map(|partition| GroupProbe {
             group: group_name_for(partition.index.0),
             partition: stall_of(partition),

@@ -248,13 +248,9 @@ impl DirectorySizes {
 }
 
 /// Describes the volume that all `directories` share. The volume's disk usage and growth are taken
-/// from `first_directory`, which is one of them.
-fn describe_volume(
-    broker: i32,
-    first_directory: &WatchedDirectory,
-    directories: &[&WatchedDirectory],
-) -> Disk {
-    let mut disk = first_directory.disk(broker);
+/// from the first of them.
+fn describe_volume(directories: &[&WatchedDirectory]) -> Disk {
+    let mut disk = directories[0].disk();
     let paths = directories
         .iter()
         .map(|directory| directory.last_description.path.clone());
@@ -264,7 +260,7 @@ fn describe_volume(
         .iter()
         .map(|directory| directory.sizes.as_ref())
         .collect();
-    let (Some(first_sizes), Some(all_sizes)) = (&first_directory.sizes, all_sizes) else {
+    let (Some(first_sizes), Some(all_sizes)) = (&directories[0].sizes, all_sizes) else {
         return disk;
     };
 
@@ -321,9 +317,9 @@ fn sorted_with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
 }
 
 impl WatchedDirectory {
-    fn disk(&self, broker: i32) -> Disk {
+    /// The usage of the directory. [`DiskPoll::add_to_facts`] fills in the broker id.
+    fn disk(&self) -> Disk {
         Disk {
-            broker: NodeId(broker),
             total: self.last_description.total,
             free: self.last_description.free,
             rate: self.trend.rate(),
@@ -345,7 +341,7 @@ impl WatchedDirectory {
         // Raising the alarm requires steady growth. Once it is raised, it stays while the mean rate
         // still fills the volume soon, because a short pause or a small deletion does not remove
         // the danger.
-        let disk = self.disk(0);
+        let disk = self.disk();
         let mean_rate = self.trend.mean_rate(confirm_ms);
         let is_still_imminent =
             self.imminent_rate > 0 && fills_within(&disk, mean_rate, STILL_IMMINENTLY_FULL_MS);
@@ -360,7 +356,7 @@ impl WatchedDirectory {
     /// Whether the current growth would fill the volume within minutes, but must be measured for
     /// longer to rule out a short burst. False if the volume is urgent anyway.
     fn awaits_confirmation(&self, warn_percent: i64) -> bool {
-        let disk = self.disk(0);
+        let disk = self.disk();
         self.steady_rate.is_none()
             && fills_within(&disk, disk.rate, IMMINENTLY_FULL_MS)
             && !disk.is_urgent(warn_percent)
@@ -394,7 +390,7 @@ impl DiskPoll {
     fn has_urgent_volume(&self, warn_percent: i64) -> bool {
         self.directories
             .values()
-            .any(|watched_directory| watched_directory.disk(0).is_urgent(warn_percent))
+            .any(|watched_directory| watched_directory.disk().is_urgent(warn_percent))
     }
 
     fn awaits_confirmation(&self, warn_percent: i64) -> bool {
@@ -467,7 +463,7 @@ impl DiskPoll {
                 .iter()
                 .any(|directory| disk.paths.contains(&directory.path))
         });
-        let volumes = self.volumes(0, now).unwrap_or_default().into_iter();
+        let volumes = self.volumes(now).unwrap_or_default().into_iter();
         self.nearly_full_volumes.extend(volumes.filter(|disk| {
             disk.percent() >= FULL_PERCENT || fills_within(disk, disk.rate, ABOUT_TO_FILL_MS)
         }));
@@ -477,7 +473,7 @@ impl DiskPoll {
     ///
     /// # Errors
     /// Fails if the broker has described no online directory, or if its last response is too old.
-    fn volumes(&self, broker: i32, now: Instant) -> Result<Vec<Disk>, Reason> {
+    fn volumes(&self, now: Instant) -> Result<Vec<Disk>, Reason> {
         if self.directories.is_empty() || now > self.valid_until {
             return Err(self.failure.clone().unwrap_or(Reason::Unanswered));
         }
@@ -490,11 +486,7 @@ impl DiskPoll {
                     .last_description
                     .shares_volume(&first_directory.last_description)
             });
-            volumes.push(describe_volume(
-                broker,
-                first_directory,
-                &Vec::from_iter(same_volume_directories),
-            ));
+            volumes.push(describe_volume(&Vec::from_iter(same_volume_directories)));
         }
         Ok(volumes)
     }
@@ -551,19 +543,18 @@ impl BrokerPoll for DiskPoll {
     }
 
     fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
-        let broker = context.broker;
-        let full_disks = self.nearly_full_volumes.iter().cloned();
-        facts.nearly_full_disks = full_disks
-            .map(|disk| Disk {
-                broker: NodeId(broker),
-                ..disk
-            })
-            .collect();
+        let broker = context.broker.0;
+        let with_broker = |disks: &[Disk]| {
+            let disks = disks.iter().cloned();
+            Vec::from_iter(disks.map(|disk| Disk { broker, ..disk }))
+        };
+
+        facts.nearly_full_disks = with_broker(&self.nearly_full_volumes);
         facts.directory_count = self.directory_count;
         if context.is_active() {
-            let volumes = self.volumes(broker, context.now);
+            let volumes = self.volumes(context.now);
             facts.disks = volumes
-                .map(|volumes| sorted_with_spares(volumes, context.warn_percent))
+                .map(|volumes| sorted_with_spares(with_broker(&volumes), context.warn_percent))
                 .into();
         }
     }

@@ -57,7 +57,7 @@ impl ConfigDifference {
     pub(crate) fn still_applies(&self, subject: &Subject<'_>, broker: i32) -> bool {
         let image = subject.image();
         let current_value = match &*self.topic {
-            "" => broker_value_in_metadata(image, broker, &self.key),
+            "" => broker_value_in_metadata(image, NodeId(broker), &self.key),
             name => match image.topic_by_name(name) {
                 Some(topic) => topic.config().and_then(|configs| configs.get(&self.key)),
                 None => return false,
@@ -80,9 +80,9 @@ fn truncated_value(value: Option<&str>) -> String {
 
 /// The value of the dynamic config `key` that the metadata log sets for a broker: the per-broker
 /// value, or else the cluster-wide default.
-fn broker_value_in_metadata<'a>(image: &'a Image, broker: i32, key: &str) -> Option<&'a str> {
+fn broker_value_in_metadata<'a>(image: &'a Image, broker: NodeId, key: &str) -> Option<&'a str> {
     let value_of = |resource| image.config(&resource)?.get(key);
-    if let Some(value) = value_of(ConfigResource::broker(NodeId(broker))) {
+    if let Some(value) = value_of(ConfigResource::broker(broker)) {
         return Some(value);
     }
 
@@ -214,9 +214,7 @@ impl EffectiveConfigPoll {
     /// it with the topics that have a replica on the broker.
     fn take_next_topics(&mut self, context: &PollContext<'_>) -> Vec<String> {
         if self.topic_queue.is_empty() {
-            let partitions = context
-                .image
-                .partitions_with_replica(NodeId(context.broker));
+            let partitions = context.image.partitions_with_replica(context.broker);
             let wanted_topics = partitions.map(|partition| partition.topic).filter(|topic| {
                 let only_topic = context.options.topic.as_deref();
                 only_topic.is_none_or(|name| name == topic.name())

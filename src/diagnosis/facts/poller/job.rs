@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Question};
+use kraftd_common::listed_topic::ListedTopic;
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::protections::{OffsetQueryResult, queried_partition};
 use kraftd_core::image::{BrokerPhase, FoundPartition, PartitionKey};
-use kraftd_core::records::PartitionRecord;
 use kraftd_core::types::log_end::{LogEnds, LogQuery, QueriedPartition};
-use kraftd_core::types::{BrokerEpoch, ErrorCode, Uuid};
+use kraftd_core::types::{BrokerEpoch, ErrorCode, NodeId, Uuid};
 
 use crate::facts::readings::Stall;
 
@@ -79,7 +79,7 @@ impl Pace {
 /// and `phase`.
 #[derive(Debug)]
 pub struct Job {
-    pub broker: i32,
+    pub broker: NodeId,
     pub epoch: BrokerEpoch,
     pub(super) phase: BrokerPhase,
     /// Identifies the poll that gets the outcome. At most one job runs for each broker and slot.
@@ -140,8 +140,7 @@ impl Task {
             Self::FindOpenTransactions(_) => {
                 Outcome::TransactionOffsets(Box::new(TransactionOffsets {
                     high_watermarks: no_offsets(reason),
-                    last_stable_offsets: QueriedOffsets::default(),
-                    log_start_offsets: QueriedOffsets::default(),
+                    ..TransactionOffsets::default()
                 }))
             }
         }
@@ -158,6 +157,7 @@ pub struct GroupProbe {
 
 /// The offsets that reveal open transactions. A partition has an open transaction if its last
 /// stable offset is below its high watermark, which is read first.
+#[derive(Default)]
 pub struct TransactionOffsets {
     pub high_watermarks: QueriedOffsets,
     pub last_stable_offsets: QueriedOffsets,
@@ -180,11 +180,11 @@ impl TransactionOffsets {
 #[derive(Clone, Debug)]
 pub struct PartitionProbe {
     pub partition: QueriedPartition,
-    pub peers: Vec<i32>,
+    pub peers: Vec<NodeId>,
 }
 
 impl PartitionProbe {
-    pub(super) fn new(found_partition: FoundPartition<'_>, peers: Vec<i32>) -> Self {
+    pub(super) fn new(found_partition: FoundPartition<'_>, peers: Vec<NodeId>) -> Self {
         let partition = queried_partition(found_partition, None);
         Self { partition, peers }
     }
@@ -192,14 +192,6 @@ impl PartitionProbe {
     pub const fn key(&self) -> PartitionKey {
         PartitionKey::new(self.partition.topic_id, self.partition.index)
     }
-}
-
-/// A topic as a broker shows it to clients.
-pub struct OwnTopic {
-    pub name: String,
-    /// Whether the principal lacks DESCRIBE on the topic, which then has no partitions.
-    pub is_denied: bool,
-    pub partitions: Vec<PartitionRecord>,
 }
 
 /// The result of a [`Task`].
@@ -213,7 +205,7 @@ pub enum Outcome {
     /// partition.
     Groups(Result<Vec<Option<ErrorCode>>, Reason>),
     TransactionOffsets(Box<TransactionOffsets>),
-    Topics(Result<Vec<OwnTopic>, Reason>),
+    Topics(Result<Vec<ListedTopic>, Reason>),
     /// The applied metadata offset, and the responses to as many of the queries as were sent.
     Sample(Result<(OffsetQueryResult, Vec<LogEnds>), Reason>),
 }
@@ -240,14 +232,8 @@ impl Outcome {
     pub(super) fn denied_topics(&self) -> Option<&BTreeSet<Uuid>> {
         match self {
             Self::LogEndOffsets(ends) => Some(&ends.denied_topics),
-            Self::TransactionOffsets(stability) => Some(&stability.high_watermarks.denied_topics),
-            Self::Disks(_)
-            | Self::Configs(_)
-            | Self::Connected(_)
-            | Self::ResponseMs(_)
-            | Self::Groups(_)
-            | Self::Topics(_)
-            | Self::Sample(_) => None,
+            Self::TransactionOffsets(offsets) => Some(&offsets.high_watermarks.denied_topics),
+            _ => None,
         }
     }
 }
@@ -257,7 +243,7 @@ impl Outcome {
 pub struct QueriedOffsets {
     /// The offsets, by partition and broker id. If the leader's high watermark shows that a
     /// follower has caught up, that watermark is stored in place of the follower's log end offset.
-    pub offsets: BTreeMap<(PartitionKey, i32), i64>,
+    pub offsets: BTreeMap<(PartitionKey, NodeId), i64>,
     /// The topics on which the principal was denied DESCRIBE.
     pub denied_topics: BTreeSet<Uuid>,
     /// The error, if the query to [`Job::broker`] itself has failed.
@@ -266,7 +252,7 @@ pub struct QueriedOffsets {
 }
 
 impl QueriedOffsets {
-    pub fn offset_at(&self, probe: &PartitionProbe, broker: i32) -> Option<i64> {
+    pub fn offset_at(&self, probe: &PartitionProbe, broker: NodeId) -> Option<i64> {
         self.offsets.get(&(probe.key(), broker)).copied()
     }
 }

@@ -43,12 +43,12 @@ pub(super) enum Delay {
 pub(super) struct FollowerResult {
     pub(super) delay: Delay,
     /// The other brokers that follow the same partitions as this follower.
-    pub(super) co_followers: BTreeSet<i32>,
+    pub(super) co_followers: BTreeSet<NodeId>,
 }
 
 struct Sample {
     time: Instant,
-    leader: i32,
+    leader: NodeId,
     is_late: bool,
     /// The share of the leader's other followers that were late.
     others_late_percent: usize,
@@ -84,15 +84,15 @@ fn outlier_percents(samples: &[&Sample]) -> Option<LatePercents> {
 #[derive(Default)]
 pub(super) struct LatenessTracker {
     /// The samples of each follower, oldest first.
-    samples_by_follower: BTreeMap<i32, VecDeque<Sample>>,
+    samples_by_follower: BTreeMap<NodeId, VecDeque<Sample>>,
     /// When each leader last had a late follower.
-    last_delay_at: BTreeMap<i32, Instant>,
+    last_delay_at: BTreeMap<NodeId, Instant>,
     /// The shortest round trip to each broker.
-    shortest_round_trip_ms: BTreeMap<i32, u64>,
+    shortest_round_trip_ms: BTreeMap<NodeId, u64>,
 }
 
 impl LatenessTracker {
-    pub(super) fn forget(&mut self, broker: i32) {
+    pub(super) fn forget(&mut self, broker: NodeId) {
         self.samples_by_follower.remove(&broker);
     }
 
@@ -100,8 +100,8 @@ impl LatenessTracker {
     /// follower ids.
     pub(super) fn add_results(
         &mut self,
-        leader: i32,
-        results: &BTreeMap<i32, FollowerResult>,
+        leader: NodeId,
+        results: &BTreeMap<NodeId, FollowerResult>,
         round_trip_ms: Option<u64>,
         now: Instant,
     ) {
@@ -110,7 +110,7 @@ impl LatenessTracker {
             *shortest_ms = ms.min(*shortest_ms);
         }
 
-        let is_late = |id: &i32| {
+        let is_late = |id: &NodeId| {
             results
                 .get(id)
                 .is_some_and(|result| result.delay != Delay::None)
@@ -126,7 +126,7 @@ impl LatenessTracker {
         for (follower, result) in results {
             // Compare with the other followers of the same partitions. With a replication factor of
             // 2 there are none, so compare with all other followers of this leader.
-            let is_compared = |id: &&i32| {
+            let is_compared = |id: &&NodeId| {
                 if result.co_followers.is_empty() {
                     *id != follower
                 } else {
@@ -154,7 +154,7 @@ impl LatenessTracker {
     }
 
     /// Forgets old delays, and returns the leaders that have recently had a late follower.
-    pub(super) fn leaders_with_delays(&mut self, now: Instant) -> BTreeSet<i32> {
+    pub(super) fn leaders_with_delays(&mut self, now: Instant) -> BTreeSet<NodeId> {
         self.last_delay_at
             .retain(|_, time| now.since(*time) < RECENT_DELAY_MS);
         self.last_delay_at.keys().copied().collect()
@@ -165,7 +165,10 @@ impl LatenessTracker {
     }
 
     /// The followers that were late within the last [`RECENT_DELAY_MS`], each with all its samples.
-    fn recently_late_followers(&self, now: Instant) -> impl Iterator<Item = (i32, Vec<&Sample>)> {
+    fn recently_late_followers(
+        &self,
+        now: Instant,
+    ) -> impl Iterator<Item = (NodeId, Vec<&Sample>)> {
         let is_recently_late =
             move |sample: &Sample| sample.is_late && now.since(sample.time) < RECENT_DELAY_MS;
         let late_followers = self
@@ -188,14 +191,15 @@ impl LatenessTracker {
         let suspects = self.recently_late_followers(now);
         let mut slow_followers =
             Vec::from_iter(suspects.filter_map(|(id, samples)| confirmed_slowness(id, samples)));
-        let slow_ids = BTreeSet::from_iter(slow_followers.iter().map(|slow| slow.broker));
+        let slow_ids = BTreeSet::from_iter(slow_followers.iter().map(|slow| NodeId(slow.broker)));
 
         // Network distance explains a slow follower if all leaders at which it was late are in
         // other racks. In addition, all followers in its rack must be slow, or its round trip time
         // must be long.
-        let rack_of = |id: i32| image.broker(NodeId(id))?.rack.as_deref();
+        let rack_of = |id: NodeId| image.broker(id)?.rack.as_deref();
         for slow in &mut slow_followers {
-            let rack = rack_of(slow.broker.0);
+            let broker = NodeId(slow.broker);
+            let rack = rack_of(broker);
             let followers_in_rack = Vec::from_iter(
                 self.samples_by_follower
                     .keys()
@@ -208,14 +212,14 @@ impl LatenessTracker {
 
             let follower_and_nearest_ms = self
                 .shortest_round_trip_ms
-                .get(&slow.broker.0)
+                .get(&broker)
                 .zip(self.shortest_round_trip_ms.values().min());
             let is_far = follower_and_nearest_ms.is_some_and(|(follower_ms, nearest_ms)| {
                 *follower_ms >= nearest_ms + DISTANT_EXTRA_ROUND_TRIP_MS
             });
 
             slow.is_distant = rack.is_some()
-                && slow.leaders.iter().all(|id| rack_of(id.0) != rack)
+                && slow.leaders.iter().all(|id| rack_of(NodeId(*id)) != rack)
                 && (is_whole_rack_slow || is_far);
             slow.leaders.truncate(REPORTED_LEADERS_MAX);
         }
@@ -225,13 +229,13 @@ impl LatenessTracker {
 
 /// Describes the follower `broker` as slow if its samples show that it was late for long enough,
 /// and at more than one leader. Otherwise returns `None`.
-fn confirmed_slowness(broker: i32, mut samples: Vec<&Sample>) -> Option<Slowness> {
+fn confirmed_slowness(broker: NodeId, mut samples: Vec<&Sample>) -> Option<Slowness> {
     let late_percents = outlier_percents(&samples)?;
 
     // Skip the samples in which all other followers were late too, because they do not show that
     // this follower is at fault.
     let mut late_seconds = BTreeSet::new();
-    let mut delays_by_leader = BTreeMap::<i32, usize>::new();
+    let mut delays_by_leader = BTreeMap::<NodeId, usize>::new();
     for sample in samples
         .iter()
         .filter(|sample| sample.is_late && sample.others_late_percent < 100)
@@ -248,8 +252,8 @@ fn confirmed_slowness(broker: i32, mut samples: Vec<&Sample>) -> Option<Slowness
     let is_confirmed =
         late_seconds.len() >= LATE_SECONDS_MIN && outlier_percents(&samples).is_some();
     is_confirmed.then(|| Slowness {
-        broker: NodeId(broker),
-        leaders: delays_by_leader.into_keys().map(NodeId).collect(),
+        broker: broker.0,
+        leaders: delays_by_leader.into_keys().map(|id| id.0).collect(),
         late_percent: late_percents.follower as i32,
         others_percent: late_percents.others as i32,
         ..Slowness::default()

@@ -1,8 +1,8 @@
 //! Chooses which leaders and partitions to query in order to detect slow followers.
 //!
-//! A *visit* reads the log end offsets of some partitions at one leader, and checks which followers
-//! reach those offsets in time. The leaders are queried round-robin, and a leader with a late
-//! follower is queried more often. Each query covers the leader's partitions with recent writes,
+//! Each query reads the log end offsets of some partitions at one leader, and checks which
+//! followers reach those offsets in time. The leaders are queried round-robin, and a leader with a
+//! late follower is queried more often. A query covers the leader's partitions with recent writes,
 //! and the next batch of its other partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,11 +48,11 @@ impl SampledLeader {
     fn next_probes(
         &mut self,
         image: &Image,
-        id: i32,
+        id: NodeId,
         batch_size: usize,
         hidden_topics: &BTreeSet<Uuid>,
     ) -> Vec<PartitionProbe> {
-        let mut led_partitions = image.partitions_with_leader_from(NodeId(id), self.scan_position);
+        let mut led_partitions = image.partitions_with_leader_from(id, self.scan_position);
         let batch = led_partitions.by_ref().take(batch_size);
         let mut sampled_partitions = Vec::from_iter(batch.map(|(_, partition)| partition));
         self.scan_position = led_partitions
@@ -66,7 +66,7 @@ impl SampledLeader {
         );
 
         sampled_partitions.retain(|partition| {
-            partition.state.leader() == id
+            partition.state.leader() == id.0
                 && partition.state.isr().len() > 1
                 && !hidden_topics.contains(&partition.topic.id())
         });
@@ -83,12 +83,12 @@ impl SampledLeader {
 /// results.
 #[derive(Default)]
 pub(super) struct LeaderSampler {
-    leaders: BTreeMap<i32, SampledLeader>,
+    leaders: BTreeMap<NodeId, SampledLeader>,
     /// The number of ticks in which leaders have been chosen so far.
     tick_count: u64,
     /// The id of the last leader in the round-robin order that was chosen. The next tick continues
     /// after that id.
-    last_leader_id: i32,
+    last_leader_id: NodeId,
     /// Whether a query has returned offsets since a topic was last denied. While this is false, a
     /// controller or observer queries one new partition at a time, so that a principal without
     /// permissions causes few denials in the brokers' logs.
@@ -102,9 +102,9 @@ impl LeaderSampler {
         &mut self,
         image: &Image,
         pace: Pace,
-        suspect_leaders: &BTreeSet<i32>,
+        suspect_leaders: &BTreeSet<NodeId>,
         hidden_topics: &BTreeSet<Uuid>,
-    ) -> Vec<(i32, Task)> {
+    ) -> Vec<(NodeId, Task)> {
         if image.brokers().len() < BROKERS_FOR_COMPARISON_MIN {
             return Vec::new();
         }
@@ -115,14 +115,14 @@ impl LeaderSampler {
         };
 
         // Choose the next active brokers, round-robin in the order of their ids.
-        let first_id = NodeId(self.last_leader_id.saturating_add(1));
+        let first_id = NodeId(self.last_leader_id.0.saturating_add(1));
         let brokers_in_order = image
             .brokers()
             .range(first_id..)
             .chain(image.brokers().range(..first_id));
         let active_brokers = brokers_in_order.filter(|(_, broker)| broker.is_active());
-        let mut leader_ids = Vec::from_iter(active_brokers.take(leader_count).map(|(id, _)| id.0));
-        self.last_leader_id = leader_ids.last().copied().unwrap_or(0);
+        let mut leader_ids = Vec::from_iter(active_brokers.take(leader_count).map(|(id, _)| *id));
+        self.last_leader_id = leader_ids.last().copied().unwrap_or_default();
 
         // Also query some leaders that have had a late follower, least recently queried first.
         let mut other_suspects =
@@ -152,10 +152,10 @@ impl LeaderSampler {
     /// whether the follower was late. Only partitions with recent writes count.
     pub(super) fn add_offsets(
         &mut self,
-        id: i32,
+        id: NodeId,
         probes: &[PartitionProbe],
         queried_offsets: &QueriedOffsets,
-    ) -> BTreeMap<i32, FollowerResult> {
+    ) -> BTreeMap<NodeId, FollowerResult> {
         self.has_access = queried_offsets.denied_topics.is_empty()
             && (self.has_access || !queried_offsets.offsets.is_empty());
 
@@ -168,7 +168,7 @@ impl LeaderSampler {
             .busy_partitions
             .retain(|busy| busy.idle_query_count < IDLE_QUERIES_MAX);
 
-        let mut results = BTreeMap::<i32, FollowerResult>::new();
+        let mut results = BTreeMap::<NodeId, FollowerResult>::new();
         for probe in probes {
             let key = probe.key();
             let Some(leader_end) = queried_offsets.offset_at(probe, id) else {
@@ -236,5 +236,5 @@ impl LeaderSampler {
 fn probe_of_followers(partition: FoundPartition<'_>) -> PartitionProbe {
     let isr = partition.state.isr().iter().copied();
     let followers = isr.filter(|id| *id != partition.state.leader());
-    PartitionProbe::new(partition, followers.collect())
+    PartitionProbe::new(partition, followers.map(NodeId).collect())
 }

@@ -43,7 +43,7 @@ use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 pub(crate) use self::catch_up::FOLLOWER_STUCK_AFTER_MS;
 pub(crate) use self::coordinators::PROBE_GROUP_PREFIX;
 pub use self::disks::Urgency;
-use self::job::{Job, Outcome, Pace, PollerOptions};
+use self::job::{Job, Outcome, Pace, PollerOptions, Task};
 pub(super) use self::leader_sampler::BROKERS_FOR_COMPARISON_MIN;
 use self::outage::PortOutage;
 use self::poll::{BrokerPoll, HighestConfigs, PollContext};
@@ -87,11 +87,11 @@ macro_rules! polls {
 // brokers with each other, so there is only one instance of each for the whole cluster.
 polls! {
     configs: broker_configs::BrokerConfigPoll,
-    entrance: new_connections::NewConnectionPoll,
+    new_connections: new_connections::NewConnectionPoll,
     disks: disks::DiskPoll,
     coordinators: coordinators::CoordinatorPoll,
     transactions: transactions::TransactionPoll,
-    in_force: effective_configs::EffectiveConfigPoll,
+    effective_configs: effective_configs::EffectiveConfigPoll,
     responses: responses::ResponseTimePoll,
     service: service::ServicePoll,
 }
@@ -101,11 +101,24 @@ polls! {
 const SAMPLING_SLOT: usize = POLL_COUNT + 2;
 
 /// The polls of one broker, with the broker epoch and phase to which their measurements belong.
-struct MeteredBroker {
+struct PolledBroker {
+    id: NodeId,
     epoch: BrokerEpoch,
     phase: BrokerPhase,
     polls: Polls,
     outage: PortOutage,
+}
+
+impl PolledBroker {
+    const fn job(&self, slot: usize, task: Task) -> Job {
+        Job {
+            broker: self.id,
+            epoch: self.epoch,
+            phase: self.phase,
+            slot,
+            task,
+        }
+    }
 }
 
 /// The state that the polls of all brokers share.
@@ -125,12 +138,7 @@ struct SharedState {
 }
 
 impl SharedState {
-    fn context<'a>(
-        &'a self,
-        input: PollerInput<'a>,
-        broker: i32,
-        phase: BrokerPhase,
-    ) -> PollContext<'a> {
+    fn context<'a>(&'a self, input: PollerInput<'a>, broker: &PolledBroker) -> PollContext<'a> {
         let broker_count = input.image.brokers().len();
         PollContext {
             image: input.image,
@@ -138,13 +146,13 @@ impl SharedState {
             warn_percent: input.warn_percent,
             now: input.now,
             options: &self.options,
-            broker,
-            phase,
+            broker: broker.id,
+            phase: broker.phase,
             query_interval_ms: self.options.pace.query_interval_ms(broker_count),
             hidden_topics: &self.hidden_topics,
             are_offsets_suspended: self.denial_count >= DENIALS_BEFORE_BACKOFF,
             highest_configs: self.highest_configs,
-            is_catching_up: self.replication.is_catching_up(broker),
+            is_catching_up: self.replication.is_catching_up(broker.id),
         }
     }
 
@@ -165,10 +173,10 @@ impl SharedState {
 /// Schedules the queries of all brokers, and turns their results into facts. It does no I/O.
 #[derive(Default)]
 pub struct BrokerPoller {
-    shared_state: SharedState,
-    brokers: BTreeMap<i32, MeteredBroker>,
+    shared: SharedState,
+    brokers: BTreeMap<NodeId, PolledBroker>,
     /// The jobs that are running, each as its broker id, broker epoch and [`Job::slot`].
-    running_jobs: BTreeSet<(i32, BrokerEpoch, usize)>,
+    running_jobs: BTreeSet<(NodeId, BrokerEpoch, usize)>,
     /// For each type of poll, the earliest time at which it may query any broker again; see
     /// [`BrokerPoll::min_query_spacing_ms`].
     next_query_at: [Instant; POLL_COUNT],
@@ -178,10 +186,10 @@ pub struct BrokerPoller {
 impl BrokerPoller {
     /// Creates a poller whose clock starts at 0. `denied_topics` are the topics on which the
     /// principal is already known to lack DESCRIBE.
-    pub fn new(plan: PollerOptions, denied_topics: BTreeSet<Uuid>) -> Self {
+    pub fn new(options: PollerOptions, denied_topics: BTreeSet<Uuid>) -> Self {
         Self {
-            shared_state: SharedState {
-                options: plan,
+            shared: SharedState {
+                options,
                 hidden_topics: denied_topics,
                 ..SharedState::default()
             },
@@ -191,16 +199,12 @@ impl BrokerPoller {
 
     /// Retries denied queries soon, because the principal may have been granted a permission.
     pub fn forget_denials(&mut self, now: Instant) {
-        self.shared_state.forget_denials();
+        self.shared.forget_denials();
 
-        let retry_deadline = now.plus_ms(
-            self.shared_state
-                .options
-                .pace
-                .query_interval_ms(self.brokers.len()),
-        );
+        let pace = self.shared.options.pace;
+        let retry_deadline = now.plus_ms(pace.query_interval_ms(self.brokers.len()));
         let brokers = self.brokers.values_mut();
-        for poll in brokers.flat_map(|metered_broker| metered_broker.polls.all_mut()) {
+        for poll in brokers.flat_map(|broker| broker.polls.all_mut()) {
             poll.retry_by(retry_deadline);
         }
     }
@@ -211,35 +215,35 @@ impl BrokerPoller {
         let image = input.image;
         let is_first_image = self.brokers.is_empty();
         if self.brokers.len() > image.brokers().len() {
-            self.brokers
-                .retain(|id, _| image.broker(NodeId(*id)).is_some());
+            self.brokers.retain(|id, _| image.broker(*id).is_some());
         }
 
-        for broker in image.brokers().values() {
-            let id = broker.id.0;
-            let epoch = broker.epoch;
-            let phase = BrokerPhase::of(Some(broker));
+        for (&id, registration) in image.brokers() {
+            let epoch = registration.epoch;
+            let phase = BrokerPhase::of(Some(registration));
 
             // A broker that registers later has just started, and gets a warm-up period. The
             // brokers in the first image are assumed to have been running already.
             let is_new = !is_first_image && !self.brokers.contains_key(&id);
-            let metered_broker = self.brokers.entry(id).or_insert_with(|| MeteredBroker {
+            let broker = self.brokers.entry(id).or_insert_with(|| PolledBroker {
+                id,
                 epoch,
                 phase,
                 polls: Polls::default(),
                 outage: PortOutage::default(),
             });
 
-            let is_same_process = metered_broker.epoch == epoch;
-            if is_new || !is_same_process || metered_broker.phase != phase {
-                self.shared_state.replication.restart(id, input.now);
-                let context = self.shared_state.context(input, id, phase);
-                for poll in metered_broker.polls.all_mut() {
+            let is_same_process = broker.epoch == epoch;
+            if is_new || !is_same_process || broker.phase != phase {
+                broker.epoch = epoch;
+                broker.phase = phase;
+                broker.outage = PortOutage::default();
+
+                self.shared.replication.restart(id, input.now);
+                let context = self.shared.context(input, broker);
+                for poll in broker.polls.all_mut() {
                     poll.restart(is_same_process, &context);
                 }
-                metered_broker.epoch = epoch;
-                metered_broker.phase = phase;
-                metered_broker.outage = PortOutage::default();
             }
         }
     }
@@ -248,26 +252,21 @@ impl BrokerPoller {
     /// [`job::TICK_MS`].
     pub fn start_due_jobs(&mut self, input: PollerInput<'_>) -> Vec<Job> {
         self.update_brokers_from_image(input);
-        if self.shared_state.denial_count > 0 && input.now > self.shared_state.denials_expire_at {
-            self.shared_state.forget_denials();
+        if self.shared.denial_count > 0 && input.now > self.shared.denials_expire_at {
+            self.shared.forget_denials();
         }
 
         let mut jobs = self.start_replication_jobs(input);
 
         let mut due_queries = Vec::new();
-        for (&broker, metered_broker) in &mut self.brokers {
-            let context = self
-                .shared_state
-                .context(input, broker, metered_broker.phase);
-            for (slot, poll) in metered_broker.polls.all_mut().into_iter().enumerate() {
-                let due_at = poll.poll_due_time(&context);
-                if let Some(due_at) = due_at
+        for (&id, broker) in &mut self.brokers {
+            let context = self.shared.context(input, broker);
+            for (slot, poll) in broker.polls.all_mut().into_iter().enumerate() {
+                if let Some(due_at) = poll.poll_due_time(&context)
                     && due_at <= context.now
-                    && !self
-                        .running_jobs
-                        .contains(&(broker, metered_broker.epoch, slot))
+                    && !self.running_jobs.contains(&(id, broker.epoch, slot))
                 {
-                    due_queries.push((due_at, slot, broker));
+                    due_queries.push((due_at, slot, id));
                 }
             }
         }
@@ -275,54 +274,45 @@ impl BrokerPoller {
         // The limits on the number and rate of queries may not let all of them start, so the query
         // that has been due longest goes first.
         due_queries.sort_unstable();
-        for (_, slot, broker) in due_queries {
-            jobs.extend(self.start_poll_job(broker, slot, input));
+        for (_, slot, id) in due_queries {
+            jobs.extend(self.start_poll_job(id, slot, input));
         }
         jobs
     }
 
     /// Starts the next query of the poll with index `slot`. Returns `None` if too many jobs are
     /// running, if this type of poll has sent a query too recently, or if it has nothing to ask.
-    fn start_poll_job(&mut self, broker: i32, slot: usize, input: PollerInput<'_>) -> Option<Job> {
+    fn start_poll_job(&mut self, id: NodeId, slot: usize, input: PollerInput<'_>) -> Option<Job> {
         if self.running_jobs.len() >= RUNNING_JOBS_MAX || input.now < self.next_query_at[slot] {
             return None;
         }
 
-        let metered_broker = self.brokers.get_mut(&broker)?;
-        let context = self
-            .shared_state
-            .context(input, broker, metered_broker.phase);
-        let poll = &mut *metered_broker.polls.all_mut()[slot];
+        let broker = self.brokers.get_mut(&id)?;
+        let context = self.shared.context(input, broker);
+        let poll = &mut *broker.polls.all_mut()[slot];
         let task = poll.start_task(&context)?;
 
         if context.options.pace == Pace::Steady {
             self.next_query_at[slot] = context.now.plus_ms(poll.min_query_spacing_ms());
         }
-        self.running_jobs
-            .insert((broker, metered_broker.epoch, slot));
-        Some(Job {
-            broker,
-            epoch: metered_broker.epoch,
-            phase: metered_broker.phase,
-            slot,
-            task,
-        })
+        self.running_jobs.insert((id, broker.epoch, slot));
+        Some(broker.job(slot, task))
     }
 
     /// Starts the queries of log end offsets that find slow and lagging followers.
     fn start_replication_jobs(&mut self, input: PollerInput<'_>) -> Vec<Job> {
-        let shared = &mut self.shared_state;
+        let shared = &mut self.shared;
         if !shared.options.reads_log_ends || shared.denial_count >= DENIALS_BEFORE_BACKOFF {
             return Vec::new();
         }
 
-        let tasks =
-            shared
-                .replication
-                .next_tasks(input, shared.options.pace, &shared.hidden_topics);
+        let pace = shared.options.pace;
+        let tasks = shared
+            .replication
+            .next_tasks(input, pace, &shared.hidden_topics);
         let mut jobs = Vec::new();
-        for (broker, task) in tasks {
-            let Some(metered_broker) = self.brokers.get(&broker) else {
+        for (id, task) in tasks {
+            let Some(broker) = self.brokers.get(&id) else {
                 continue;
             };
             if self.running_jobs.len() >= RUNNING_JOBS_MAX {
@@ -331,17 +321,10 @@ impl BrokerPoller {
 
             // A broker runs one job for each slot. The polls use the slots below `POLL_COUNT`,
             // and the two kinds of replication task use the next two.
-            let slot = POLL_COUNT + usize::from(matches!(task, job::Task::MeasureLag(_)));
-            let epoch = metered_broker.epoch;
-            let is_slot_free = self.running_jobs.insert((broker, epoch, slot));
+            let slot = POLL_COUNT + usize::from(matches!(task, Task::MeasureLag(_)));
+            let is_slot_free = self.running_jobs.insert((id, broker.epoch, slot));
             if is_slot_free {
-                jobs.push(Job {
-                    broker,
-                    epoch,
-                    phase: metered_broker.phase,
-                    slot,
-                    task,
-                });
+                jobs.push(broker.job(slot, task));
             }
         }
         jobs
@@ -349,7 +332,7 @@ impl BrokerPoller {
 
     /// Turns the search for sick brokers on or off. It forgets its samples while it is off.
     pub fn set_sampling(&mut self, is_on: bool) {
-        let shared = &self.shared_state;
+        let shared = &self.shared;
         if is_on != self.sick_brokers.is_some() {
             self.sick_brokers =
                 is_on.then(|| SickBrokerPoll::new(shared.options.pace, &shared.hidden_topics));
@@ -386,48 +369,43 @@ impl BrokerPoller {
 
         // Ignore the outcome if the broker has unregistered or has a new epoch or phase. The
         // poll that has asked was then restarted, and the outcome describes the time before.
-        let Some(metered_broker) = self.brokers.get_mut(&job.broker) else {
+        let Some(broker) = self.brokers.get_mut(&job.broker) else {
             return;
         };
-        if metered_broker.epoch != job.epoch || metered_broker.phase != job.phase {
+        if broker.epoch != job.epoch || broker.phase != job.phase {
             return;
         }
 
         // The broker has recovered, so the queries that have failed need not wait for a backoff.
-        let has_recovered = metered_broker.outage.record(&outcome);
+        let has_recovered = broker.outage.record(&outcome);
         if has_recovered {
-            self.shared_state.replication.forget_failure(job.broker);
-            for poll in metered_broker.polls.all_mut() {
+            self.shared.replication.forget_failure(job.broker);
+            for poll in broker.polls.all_mut() {
                 poll.retry_by(input.now);
             }
         }
 
         if let Some(topics) = outcome.denied_topics() {
-            self.shared_state.note_denials(topics, input.now);
+            self.shared.note_denials(topics, input.now);
         }
 
         let has_configs = matches!(outcome, Outcome::Configs(_));
-        match metered_broker.polls.all_mut().into_iter().nth(job.slot) {
-            Some(poll) => {
-                let context = self
-                    .shared_state
-                    .context(input, job.broker, metered_broker.phase);
-                poll.handle_outcome(job.task, outcome, &context);
-            }
+        let context = self.shared.context(input, broker);
+        match broker.polls.all_mut().into_iter().nth(job.slot) {
+            Some(poll) => poll.handle_outcome(job.task, outcome, &context),
             None => self
-                .shared_state
+                .shared
                 .replication
                 .handle_outcome(job, outcome, input.now),
         }
         if has_configs {
-            self.shared_state.highest_configs = self.highest_configs();
+            self.shared.highest_configs = self.highest_configs();
         }
     }
 
     fn highest_configs(&self) -> HighestConfigs {
         let brokers = self.brokers.values();
-        let all_settings =
-            brokers.filter_map(|metered_broker| metered_broker.polls.configs.settings.value());
+        let all_settings = brokers.filter_map(|broker| broker.polls.configs.settings.value());
         let highest_value_of = |key| {
             let values = all_settings
                 .clone()
@@ -449,17 +427,12 @@ impl BrokerPoller {
         input: PollerInput<'_>,
         has_leader_measured: bool,
     ) -> MeasuringWait {
-        let poll_waits = self.brokers.iter().flat_map(|(&broker, metered_broker)| {
-            let context = self
-                .shared_state
-                .context(input, broker, metered_broker.phase);
-            metered_broker
-                .polls
-                .all()
-                .map(|poll| poll.remaining_wait(&context))
+        let poll_waits = self.brokers.values().flat_map(|broker| {
+            let context = self.shared.context(input, broker);
+            broker.polls.all().map(|poll| poll.remaining_wait(&context))
         });
         let replication_wait = self
-            .shared_state
+            .shared
             .replication
             .remaining_wait(input.now, has_leader_measured);
         let job_wait = (!self.running_jobs.is_empty()).then_some(MeasuringWait::Briefly);
@@ -470,39 +443,33 @@ impl BrokerPoller {
 
     /// Computes the facts about each broker from all query results so far.
     pub fn facts(&self, input: PollerInput<'_>) -> Brokers {
-        let replication_poll = &self.shared_state.replication;
+        let replication_poll = &self.shared.replication;
         let mut replications = replication_poll.results(input.image, input.now);
         let mut brokers = Brokers::new();
         let mut slowest_response_ms = BTreeMap::new();
 
-        for (&broker, metered_broker) in &self.brokers {
-            let context = self
-                .shared_state
-                .context(input, broker, metered_broker.phase);
+        for (id, broker) in &self.brokers {
+            let context = self.shared.context(input, broker);
             let mut facts = BrokerFacts {
                 run: Some(BrokerRun {
-                    epoch: metered_broker.epoch.0,
-                    is_fenced: matches!(
-                        metered_broker.phase,
-                        BrokerPhase::Fenced | BrokerPhase::ShutDown
-                    ),
+                    epoch: broker.epoch.0,
+                    is_fenced: matches!(broker.phase, BrokerPhase::Fenced | BrokerPhase::ShutDown),
                 }),
                 measured_for_ms: context.now.0.max(1),
                 ..BrokerFacts::default()
             };
-            for poll in metered_broker.polls.all() {
+            for poll in broker.polls.all() {
                 poll.add_to_facts(&mut facts, &context);
             }
             if context.reads_offsets() {
-                let replication = replications.remove(&broker).unwrap_or_default();
+                let replication = replications.remove(id).unwrap_or_default();
                 facts.replication = Fact::new(replication, replication_poll.gap(&context));
             }
-            metered_broker.outage.update_failures(&mut facts);
-            brokers.insert(NodeId(broker), facts);
+            broker.outage.update_failures(&mut facts);
+            brokers.insert(id.0, facts);
 
-            if let Some(response_ms) = metered_broker.polls.responses.slowest_response_ms(&context)
-            {
-                slowest_response_ms.insert(broker, response_ms);
+            if let Some(response_ms) = broker.polls.responses.slowest_response_ms(&context) {
+                slowest_response_ms.insert(*id, response_ms);
             }
         }
 

@@ -42,7 +42,7 @@ pub(super) struct PollContext<'a> {
     pub(super) warn_percent: i64,
     pub(super) now: Instant,
     pub(super) options: &'a PollerOptions,
-    pub(super) broker: i32,
+    pub(super) broker: NodeId,
     pub(super) phase: BrokerPhase,
     /// The interval between two routine queries of one broker, such as those of its disk usage.
     pub(super) query_interval_ms: u64,
@@ -63,7 +63,7 @@ impl PollContext<'_> {
     /// The dynamic configs that apply to this broker: the cluster-wide defaults, and its own.
     pub(super) fn dynamic_configs(&self) -> [Option<ConfigMap>; 2] {
         let defaults = self.image.config(&ConfigResource::all_brokers());
-        let broker_configs = self.image.node_config(NodeId(self.broker));
+        let broker_configs = self.image.node_config(self.broker);
         [defaults.cloned(), broker_configs.cloned()]
     }
 

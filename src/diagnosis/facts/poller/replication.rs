@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kraftd_common::reason::Reason;
 use kraftd_core::image::Image;
-use kraftd_core::types::{Instant, Uuid};
+use kraftd_core::types::{Instant, NodeId, Uuid};
 
 use super::catch_up::CatchUpTracker;
 use super::job::{Job, Outcome, Pace, Task};
@@ -31,14 +31,14 @@ struct QueryState {
 /// Measures the replication of all brokers.
 #[derive(Default)]
 pub(super) struct ReplicationPoll {
-    query_states: BTreeMap<i32, QueryState>,
+    query_states: BTreeMap<NodeId, QueryState>,
     leader_sampler: LeaderSampler,
     lateness: LatenessTracker,
     catch_up: CatchUpTracker,
 }
 
 impl ReplicationPoll {
-    pub(super) fn restart(&mut self, broker: i32, now: Instant) {
+    pub(super) fn restart(&mut self, broker: NodeId, now: Instant) {
         let state = QueryState {
             warm_up_ends_at: now.plus_ms(WARM_UP_MS),
             ..QueryState::default()
@@ -49,11 +49,11 @@ impl ReplicationPoll {
 
     /// Forgets the last failed query of a broker that responds again. A broker that neither leads
     /// nor lags, as after a restart, gets no further query that would replace the failure.
-    pub(super) fn forget_failure(&mut self, broker: i32) {
+    pub(super) fn forget_failure(&mut self, broker: NodeId) {
         self.query_states.entry(broker).or_default().failure = None;
     }
 
-    pub(super) fn is_catching_up(&self, broker: i32) -> bool {
+    pub(super) fn is_catching_up(&self, broker: NodeId) -> bool {
         self.catch_up.is_copying(broker)
     }
 
@@ -62,7 +62,7 @@ impl ReplicationPoll {
         PollerInput { image, now, .. }: PollerInput<'_>,
         pace: Pace,
         hidden_topics: &BTreeSet<Uuid>,
-    ) -> Vec<(i32, Task)> {
+    ) -> Vec<(NodeId, Task)> {
         let suspect_leaders = self.lateness.leaders_with_delays(now);
         let mut tasks =
             self.leader_sampler
@@ -121,14 +121,14 @@ impl ReplicationPoll {
     }
 
     /// The replication of each follower that is slow or lags, by broker id.
-    pub(super) fn results(&self, image: &Image, now: Instant) -> BTreeMap<i32, Replication> {
-        let mut results = BTreeMap::<i32, Replication>::new();
+    pub(super) fn results(&self, image: &Image, now: Instant) -> BTreeMap<NodeId, Replication> {
+        let mut results = BTreeMap::<NodeId, Replication>::new();
         for slowness in self.lateness.slow_followers(image, now) {
-            let replication = results.entry(slowness.broker.0).or_default();
+            let replication = results.entry(NodeId(slowness.broker)).or_default();
             replication.slowness = Some(slowness);
         }
         for progress in self.catch_up.progress(now) {
-            let replication = results.entry(progress.broker.0).or_default();
+            let replication = results.entry(NodeId(progress.broker)).or_default();
             replication.progress.push(progress);
         }
         results

@@ -51,7 +51,7 @@ pub(super) struct ResponseTimePoll {
 /// Records in `brokers` which of them respond much more slowly than the others.
 /// `slowest_ms_by_broker` has each broker's slowest recent response time. If all brokers are
 /// equally slow, none is marked, because the cause may be the network of this process.
-pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap<i32, u64>) {
+pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap<NodeId, u64>) {
     let mut sorted_ms = Vec::from_iter(slowest_ms_by_broker.values().copied());
     sorted_ms.sort_unstable();
     // For any broker in the slower half, this is the lower median of all other brokers. Only such a
@@ -67,7 +67,7 @@ pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap
             response_ms,
             peer_median_response_ms: peer_median_ms,
         });
-        brokers.entry(NodeId(*id)).or_default().slow_response = Fact::Known(slow_response);
+        brokers.entry(id.0).or_default().slow_response = Fact::Known(slow_response);
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use kraftd_common::listed_topic::ListedTopic;
 use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::{Instant, PartitionId};
 
-use super::job::{Outcome, OwnTopic, Task};
+use super::job::{Outcome, Task};
 use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use crate::facts::broker::{BrokerFacts, Service};
 use crate::facts::fact::Fact;
@@ -31,7 +32,7 @@ fn offline_topics(context: &PollContext<'_>) -> Vec<String> {
 
     let mut names = BTreeSet::new();
     let mut partition_count = 0;
-    for partition in partitions.filter(|partition| partition.state.has_replica(context.broker)) {
+    for partition in partitions.filter(|partition| partition.state.has_replica(context.broker.0)) {
         if names.insert(partition.topic.name()) {
             partition_count += partition.topic.partition_count();
         }
@@ -43,25 +44,25 @@ fn offline_topics(context: &PollContext<'_>) -> Vec<String> {
 }
 
 /// Compares the broker's own view of `topics` with the metadata.
-fn service_in(topics: Vec<OwnTopic>, context: &PollContext<'_>) -> Fact<Service> {
+fn served_offline_partitions(topics: Vec<ListedTopic>, context: &PollContext<'_>) -> Fact<Service> {
     let mut service = Service::new();
     let mut gap = None;
-    for own_topic in topics {
-        let Some(topic) = context.image.topic_by_name(&own_topic.name) else {
+    for listed_topic in topics {
+        let Some(topic) = context.image.topic_by_name(&listed_topic.name) else {
             continue;
         };
-        if own_topic.is_denied {
+        if listed_topic.is_denied {
             gap = Some(Reason::Denied(Permission::DescribeTopics));
         }
 
-        for own in own_topic.partitions {
-            let index = PartitionId(own.partition_id);
+        for listed in listed_topic.partitions {
+            let index = PartitionId(listed.partition_id);
             let is_offline = topic
                 .partition(index)
                 .is_some_and(|state| state.leader() < 0);
-            if is_offline && own.leader >= 0 && own.isr.contains(&context.broker) {
+            if is_offline && listed.leader >= 0 && listed.isr.contains(&context.broker.0) {
                 let example = || PartitionName::of(topic, index);
-                service.entry(own.leader).or_insert_with(example);
+                service.entry(listed.leader).or_insert_with(example);
             }
         }
     }
@@ -100,7 +101,7 @@ impl BrokerPoll for ServicePoll {
         self.has_responded = result.is_ok();
         match result {
             Ok(_) if names.is_empty() => self.next_query_at = context.now,
-            Ok(topics) => self.service = service_in(topics, context),
+            Ok(topics) => self.service = served_offline_partitions(topics, context),
             Err(reason) => self.service = Fact::Missing(reason),
         }
     }

@@ -17,6 +17,7 @@ use kraftd_core::types::{Instant, NodeId, SickBroker, Uuid};
 use super::SAMPLING_SLOT;
 use super::job::{Job, Outcome, Pace, Task};
 use super::poll::PollerInput;
+use crate::{Fact, SuspectedBrokers};
 
 /// The number of partitions that a command samples. Blocked producers leave a gap in few
 /// partitions, and a command cannot wait until a small sample has come across them.
@@ -29,16 +30,27 @@ const FIRST_ROUND_MS: u64 = 600;
 const FIRST_RESPONSE_WAIT_MS: u64 = 6_000;
 
 /// What is known about sick brokers at the end of a round.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct SamplingRound {
     pub diagnoses: Vec<SickBroker>,
     /// The ids of the in-sync followers that are behind their leader and have stopped advancing;
     /// see [`ExternalBrokerMonitor::stalled_followers`].
-    pub stalled_followers: BTreeSet<i32>,
+    stalled_followers: BTreeSet<i32>,
     /// Whether more rounds can lead to a diagnosis.
     pub has_suspicion: bool,
     /// Why some broker could not be sampled in this round.
     pub failure: Option<Reason>,
+}
+
+impl SamplingRound {
+    /// The brokers that may be sick, but have no diagnosis yet.
+    pub fn suspected_brokers(&self, has_sampling_ended: bool) -> Fact<SuspectedBrokers> {
+        let suspects = SuspectedBrokers {
+            brokers: self.stalled_followers.clone(),
+            has_sampling_ended,
+        };
+        Fact::new(suspects, self.failure.clone())
+    }
 }
 
 /// Samples all active brokers in rounds.
@@ -53,7 +65,7 @@ pub(super) struct SickBrokerPoll {
 }
 
 impl SickBrokerPoll {
-    /// Creates a poll that leaves out `hidden_topics`, because the brokers would deny their queries.
+    /// Creates a poll that leaves out `hidden_topics`, whose queries the brokers would deny.
     pub(super) fn new(pace: Pace, hidden_topics: &BTreeSet<Uuid>) -> Self {
         let mut monitor = ExternalBrokerMonitor::new(match pace {
             Pace::Steady => BrokerMonitor::SAMPLE_SIZE,
@@ -95,13 +107,12 @@ impl SickBrokerPoll {
         self.is_in_round = true;
 
         // The caller of the poller selects the listener, so any endpoint will do in these queries.
+        let is_awaited = |id| self.awaited_brokers.contains(&id);
         let mut queries = self.monitor.start_round(image, now, |broker| {
-            let is_awaited = self.awaited_brokers.contains(&broker.id);
-            if is_awaited {
-                None
-            } else {
-                broker.endpoints.first()
+            if is_awaited(broker.id) {
+                return None;
             }
+            broker.endpoints.first()
         });
 
         let mut jobs = Vec::new();
@@ -109,7 +120,7 @@ impl SickBrokerPoll {
             if self.awaited_brokers.insert(broker.id) {
                 let own_queries = queries.extract_if(.., |query| query.broker == broker.id);
                 jobs.push(Job {
-                    broker: broker.id.0,
+                    broker: broker.id,
                     epoch: broker.epoch,
                     phase: BrokerPhase::Active,
                     slot: SAMPLING_SLOT,
@@ -124,7 +135,7 @@ impl SickBrokerPoll {
         let (Task::Sample(queries), Outcome::Sample(result)) = (job.task, outcome) else {
             return;
         };
-        let id = NodeId(job.broker);
+        let id = job.broker;
         self.awaited_brokers.remove(&id);
         if input.image.broker(id).map(|broker| broker.epoch) != Some(job.epoch) {
             return;

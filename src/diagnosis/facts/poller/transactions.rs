@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::controller::configs::min_isr::MinIsrDefaults;
 use kraftd_core::image::{FoundPartition, PartitionKey, ScanPosition};
-use kraftd_core::types::{Instant, NodeId};
+use kraftd_core::types::Instant;
 
 use super::coordinators::stall_of;
 use super::job::{Outcome, Pace, PartitionProbe, TICK_MS, Task, TransactionOffsets};
@@ -130,8 +130,7 @@ impl BrokerPoll for TransactionPoll {
     fn start_task(&mut self, context: &PollContext<'_>) -> Option<Task> {
         let image = context.image;
         let scan_position = self.scan_position.unwrap_or_default();
-        let led_partitions =
-            image.partitions_with_leader_from(NodeId(context.broker), scan_position);
+        let led_partitions = image.partitions_with_leader_from(context.broker, scan_position);
         let mut led_partitions = led_partitions
             .filter(|(_, partition)| !context.hidden_topics.contains(&partition.topic.id()));
         let batch = led_partitions.by_ref().take(self.batch_size.max(1));
@@ -147,7 +146,8 @@ impl BrokerPoll for TransactionPoll {
             let size_based_period_ms =
                 SCAN_INTERVAL_MS_PER_PARTITION * image.partition_count() as u64;
             self.next_query_at = context.now.plus_ms(period_ms.max(size_based_period_ms));
-            let is_led = |partition: FoundPartition<'_>| partition.state.leader() == context.broker;
+            let is_led =
+                |partition: FoundPartition<'_>| partition.state.leader() == context.broker.0;
             self.open_transactions
                 .retain(|key, _| image.find(*key).is_some_and(is_led));
         }

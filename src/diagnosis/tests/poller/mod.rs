@@ -26,7 +26,7 @@ struct Moment {
 }
 
 struct Model {
-    /// The percentage of the visits of a leader in which a follower is late.
+    /// The percentage of the queries of a leader in which a follower is late.
     late_percent: fn(Moment, i32) -> u64,
     /// The log end of a replica outside of the ISR. Leaders are at 100,000, and stay there.
     copied: fn(Moment) -> i64,
@@ -96,13 +96,13 @@ impl Watch {
 
     /// As a command watches.
     fn quick() -> Self {
-        let plan = PollerOptions {
+        let options = PollerOptions {
             pace: Pace::Quick,
             reads_log_ends: false,
             ..PollerOptions::default()
         };
         Self {
-            poller: BrokerPoller::new(plan, BTreeSet::new()),
+            poller: BrokerPoller::new(options, BTreeSet::new()),
             ..Self::new("---")
         }
     }
@@ -114,7 +114,7 @@ impl Watch {
 
     fn answer(&mut self, model: &Model, job: &Job) -> Outcome {
         let (mut ends, second) = (QueriedOffsets::default(), self.now.0.cast_signed() / 1_000);
-        let moment = |broker| Moment { broker, second };
+        let moment = |NodeId(broker)| Moment { broker, second };
         if let Some(reason) = (model.failure)(moment(job.broker)) {
             return job.task.failed(reason);
         }
@@ -149,7 +149,7 @@ impl Watch {
                     let end = self.now.0.cast_signed() + 1;
                     ends.offsets.insert((probe.key(), job.broker), end);
                     for &peer in &probe.peers {
-                        let percent = (model.late_percent)(moment(peer), job.broker);
+                        let percent = (model.late_percent)(moment(peer), job.broker.0);
                         let is_late = self.chance.next_u64() % 100 < percent;
                         ends.offsets
                             .insert((probe.key(), peer), end - i64::from(is_late));

@@ -67,7 +67,10 @@ fn outcome_from_before_an_unfencing_is_ignored() {
     let mut jobs = watch
         .poller
         .start_due_jobs(watch.cluster.present(watch.now));
-    let job = jobs.extract_if(.., |job| job.broker == 2).next().unwrap();
+    let job = jobs
+        .extract_if(.., |job| job.broker == NodeId(2))
+        .next()
+        .unwrap();
 
     watch.cluster.change_broker(2, -1, 0);
     let present = watch.cluster.present(watch.now);

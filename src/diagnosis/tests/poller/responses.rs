@@ -66,7 +66,7 @@ fn stall_of_this_process_blames_no_broker() {
     // The process stops for 5 s, just before it reads the response of the last broker.
     for job in jobs {
         if matches!(job.task, Task::MeasureResponseTime) {
-            let response_ms = if job.broker == 3 { 5_000 } else { 0 };
+            let response_ms = if job.broker == NodeId(3) { 5_000 } else { 0 };
             watch.now = watch.now.plus_ms(response_ms);
             let outcome = Outcome::ResponseMs(Ok(response_ms));
             watch

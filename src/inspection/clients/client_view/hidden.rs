@@ -23,13 +23,13 @@ const QUERY_INTERVAL: Duration = Duration::from_secs(60);
 /// metadata.
 const RECHECK_DELAY: Duration = Duration::from_secs(5);
 
-struct List {
+struct HiddenTopicList {
     hidden: BTreeSet<String>,
     has_offline_directory: bool,
 }
 
 #[derive(Default)]
-struct Entry {
+struct BrokerListing {
     /// The hidden topics in the broker's last answer.
     hidden: Option<BTreeSet<String>>,
     /// Why `hidden` may be incomplete or outdated.
@@ -37,15 +37,15 @@ struct Entry {
     /// The broker is fenced, or has an offline directory.
     cannot_list: bool,
     due: Option<Instant>,
-    pause: Backoff,
+    backoff: Backoff,
     /// The query that still waits for its response. A hung disk blocks one of the broker's few
     /// threads for each query, so none is repeated.
-    unanswered: Option<JoinHandle<Result<List, Reason>>>,
+    unanswered: Option<JoinHandle<Result<HiddenTopicList, Reason>>>,
 }
 
 #[derive(Default)]
 pub(super) struct HiddenTopics {
-    brokers: BTreeMap<NodeId, Entry>,
+    brokers: BTreeMap<NodeId, BrokerListing>,
     /// The topic names from the brokers' lists that count as hidden, so [`Self::confirm`] does not
     /// check their permissions again.
     denied: BTreeSet<String>,
@@ -74,7 +74,8 @@ impl HiddenTopics {
                 entry.cannot_list = true;
                 (entry.gap, entry.due) = (Some(Reason::Other("it is fenced".to_owned())), None);
             } else if entry.unanswered.is_none() && (is_urgent || entry.due <= Some(now)) {
-                let query = query(Arc::clone(pool), pool.target(broker), image.clone());
+                let query =
+                    list_hidden_topics(Arc::clone(pool), pool.target(broker), image.clone());
                 awaited.push((*id, tokio::spawn(query)));
             }
         }
@@ -118,7 +119,7 @@ impl HiddenTopics {
         self.denied.contains(name)
     }
 
-    pub(super) fn without_list(&self) -> BTreeSet<NodeId> {
+    pub(super) fn brokers_without_list(&self) -> BTreeSet<i32> {
         let all = self.brokers.iter();
         all.filter_map(|(id, entry)| entry.cannot_list.then_some(*id))
             .collect()
@@ -138,8 +139,8 @@ impl HiddenTopics {
     }
 
     /// The brokers that had a hidden topic in their last answer.
-    pub(super) fn owners(&self) -> BTreeSet<NodeId> {
-        let has_hidden = |entry: &Entry| entry.hidden.iter().any(|names| !names.is_empty());
+    pub(super) fn brokers_with_hidden_topics(&self) -> BTreeSet<NodeId> {
+        let has_hidden = |entry: &BrokerListing| entry.hidden.iter().any(|names| !names.is_empty());
         let owners = self.brokers.iter().filter(|(_, entry)| has_hidden(entry));
         owners.map(|(id, _)| *id).collect()
     }
@@ -154,10 +155,10 @@ impl HiddenTopics {
     }
 }
 
-impl Entry {
+impl BrokerListing {
     /// Stores the result of a DescribeLogDirs query, and schedules the next query. Returns whether
     /// the broker has named a hidden topic that its previous list lacked.
-    fn store_list(&mut self, result: Result<List, Reason>) -> bool {
+    fn store_list(&mut self, result: Result<HiddenTopicList, Reason>) -> bool {
         let is_known = |name| self.hidden.iter().any(|names| names.contains(name));
         let has_news = matches!(&result, Ok(list) if !list.hidden.iter().all(is_known));
 
@@ -167,7 +168,7 @@ impl Entry {
             QUERY_INTERVAL
         };
         let period_ms = period.as_secs() * 1_000;
-        let pause_ms = self.pause.after_ms(result.as_ref().err(), period_ms);
+        let pause_ms = self.backoff.after_ms(result.as_ref().err(), period_ms);
         self.due = Some(Instant::now() + Duration::from_millis(pause_ms));
 
         self.cannot_list = result.as_ref().is_ok_and(|list| list.has_offline_directory);
@@ -183,11 +184,15 @@ impl Entry {
     }
 }
 
-async fn query(pool: Arc<Pool>, broker: Target, image: Image) -> Result<List, Reason> {
+async fn list_hidden_topics(
+    pool: Arc<Pool>,
+    broker: Target,
+    image: Image,
+) -> Result<HiddenTopicList, Reason> {
     let directories = pool.directories(&broker, true).await?;
     let topics = directories.iter().flat_map(|directory| &directory.topics);
     let hidden = topics.filter(|(name, _)| image.topic_by_name(name).is_none());
-    Ok(List {
+    Ok(HiddenTopicList {
         hidden: hidden.map(|(name, _)| name.clone()).collect(),
         has_offline_directory: directories.iter().any(|directory| directory.is_offline),
     })

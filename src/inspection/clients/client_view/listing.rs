@@ -21,7 +21,7 @@ pub(super) struct Listing<'a> {
     pub(super) draft: &'a mut Draft,
     /// The brokers that are not fenced.
     pub(super) active: &'a Cluster,
-    pub(super) moves: Reassignments,
+    pub(super) reassignments: Reassignments,
     /// The brokers that stay in the image.
     pub(super) brokers: BTreeSet<NodeId>,
     pub(super) topics: BTreeSet<Uuid>,
@@ -76,11 +76,11 @@ impl Listing<'_> {
             return self.read_pages(&[]).await;
         };
 
-        let mut troubled = Vec::new();
+        let mut under_replicated = Vec::new();
         for topic in topics {
             let mut partitions = topic.partitions.iter();
             if has_pages && partitions.any(|listed| listed.isr.len() < listed.replicas.len()) {
-                troubled.push(topic.name);
+                under_replicated.push(topic.name);
                 continue;
             }
             for partition in topic.partitions {
@@ -88,8 +88,8 @@ impl Listing<'_> {
             }
         }
 
-        troubled.sort_unstable();
-        for names in troubled.chunks(TOPICS_PER_REQUEST) {
+        under_replicated.sort_unstable();
+        for names in under_replicated.chunks(TOPICS_PER_REQUEST) {
             self.read_pages(names).await?;
         }
         Ok(())
@@ -127,9 +127,11 @@ impl Listing<'_> {
             }
         }
 
-        if !self.moves.is_empty() {
+        if !self.reassignments.is_empty() {
             // A reassignment may have ended between the two responses.
-            let lists = self.moves.remove(&(topic.to_owned(), listed.partition_id));
+            let lists = self
+                .reassignments
+                .remove(&(topic.to_owned(), listed.partition_id));
             let lists =
                 lists.filter(|all| all.iter().flatten().all(|id| listed.replicas.contains(id)));
             [listed.adding_replicas, listed.removing_replicas] = lists.unwrap_or_default();

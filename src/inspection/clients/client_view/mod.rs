@@ -76,7 +76,7 @@ pub(crate) struct ClientView {
     pub(crate) records: Option<Vec<Vec<u8>>>,
     /// The principal has gained or lost the permission to describe something. So `records` has
     /// changes that come from this permission, and did not happen in the cluster.
-    pub(crate) has_other_sight: bool,
+    pub(crate) has_visibility_changed: bool,
     /// When the report in `limits` was requested.
     pub(crate) reported_at: Instant,
     settings: PeerSettings,
@@ -91,7 +91,7 @@ pub(crate) struct ClientView {
     known_settings: Settings,
     /// The backoff for listing ACLs. An authorizer that cannot list its rules makes the broker log
     /// each attempt.
-    acls_pause: Backoff,
+    acls_backoff: Backoff,
     acls_due: Instant,
     /// The broker's metadata had reached this offset before the last listing.
     offset: i64,
@@ -115,7 +115,7 @@ impl ClientView {
             limits: BrokerView::default(),
             cluster_id,
             records: None,
-            has_other_sight: false,
+            has_visibility_changed: false,
             reported_at: now,
             settings,
             addresses: bootstrap.iter().cloned().collect(),
@@ -125,7 +125,7 @@ impl ClientView {
             pool: None,
             hidden: HiddenTopics::default(),
             known_settings: Settings::default(),
-            acls_pause: Backoff::default(),
+            acls_backoff: Backoff::default(),
             acls_due: now,
             offset: -1,
             has_begun_listing: false,
@@ -212,8 +212,8 @@ impl ClientView {
         };
 
         let was_current = self.limits.is_current;
-        let offset = self.read_evidence(&mut connection, address).await?;
-        let active = self.read_active(&mut connection).await?;
+        let offset = self.check_against_leader(&mut connection, address).await?;
+        let active = self.read_active_brokers(&mut connection).await?;
         if depth == Depth::All {
             (self.listing_due, self.settings_due) = (Instant::now(), Instant::now());
         }
@@ -276,8 +276,8 @@ impl ClientView {
 
         let ids = self.image.brokers().keys();
         let limits = &mut self.limits;
-        limits.hidden_topic_counts = ids.map(|id| (*id, self.hidden.count(*id))).collect();
-        limits.brokers_without_topic_list = self.hidden.without_list();
+        limits.hidden_topic_counts = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
+        limits.brokers_without_topic_list = self.hidden.brokers_without_list();
         if limits.knows_acls
             && limits.may_describe_all_topics.is_none()
             && !limits.brokers_without_topic_list.is_empty()
@@ -292,7 +292,7 @@ impl ClientView {
     /// Gets the leader's DescribeQuorum response, and waits until the broker has applied the log up
     /// to that high watermark. Notes in `limits` whether it has. Returns the offset of the broker's
     /// metadata.
-    async fn read_evidence(
+    async fn check_against_leader(
         &mut self,
         connection: &mut Connection,
         address: HostPort,
@@ -341,7 +341,10 @@ impl ClientView {
         }
     }
 
-    async fn read_active(&mut self, connection: &mut Connection) -> anyhow::Result<Cluster> {
+    async fn read_active_brokers(
+        &mut self,
+        connection: &mut Connection,
+    ) -> anyhow::Result<Cluster> {
         let active = connection.describe_cluster().await?;
         let active = active.map_err(|code| anyhow!("DescribeCluster failed with {code}"))?;
         if self.cluster_id.is_empty() {
@@ -367,25 +370,25 @@ impl ClientView {
             let levels = connection.describe_features().await?.levels;
             self.limits.kraft_version = levels.get(KRAFT_VERSION).copied().unwrap_or_default();
             self.limits.unknown_feature_level = draft.set_features(levels);
-            let moves = match self.limits.describe_quorum_error {
+            let reassignments = match self.limits.describe_quorum_error {
                 None => connection.list_reassignments().await?,
                 Some(_) => Ok(Default::default()),
             };
 
-            let active = self.read_active(connection).await?;
+            let active = self.read_active_brokers(connection).await?;
             let listing = Listing {
                 connection,
                 draft: &mut draft,
                 active: &active,
-                moves: moves
+                reassignments: reassignments
                     .map_err(|code| anyhow!("ListPartitionReassignments failed with {code}"))?,
                 // Before Kafka 4.0, no response lists a fenced broker that has only hidden topics.
-                brokers: self.hidden.owners(),
+                brokers: self.hidden.brokers_with_hidden_topics(),
                 topics: BTreeSet::new(),
             };
 
             let result = listing.read(self.settings.protocol()).await;
-            match self.read_active(connection).await {
+            match self.read_active_brokers(connection).await {
                 Ok(after) if after.controllers != active.controllers => {}
                 after => return result.and(after).map(|_| draft),
             }
@@ -400,14 +403,18 @@ impl ClientView {
         }
         let listed = connection.list_acls().await.ok()?;
         if listed.is_err() {
-            self.acls_due = Instant::now() + Duration::from_millis(self.acls_pause.next_ms(true));
+            self.acls_due = Instant::now() + Duration::from_millis(self.acls_backoff.next_ms(true));
         }
         draft.set_acls(listed.ok()?).ok()
     }
 
     /// Whether a topic has entered or left the image only because the principal's permissions have
     /// changed.
-    async fn has_other_topics(&self, connection: &mut Connection, next: &Image) -> bool {
+    async fn has_topic_visibility_changed(
+        &self,
+        connection: &mut Connection,
+        next: &Image,
+    ) -> bool {
         let is_revealed =
             |name: &str| self.hidden.was_hidden(name) && self.image.topic_by_name(name).is_none();
         let gone = self.image.topics_unordered().map(|topic| topic.name());
@@ -462,8 +469,11 @@ impl ClientView {
 
         let pause = PAUSE_PER_PARTITION.mul_f64(draft.image().partition_count() as f64);
         self.listing_due = Instant::now() + pause.max(LISTING_PAUSE);
-        self.has_other_sight |= std::mem::take(&mut settings.has_revealed)
-            || (self.records.is_some() && self.has_other_topics(connection, draft.image()).await);
+        self.has_visibility_changed |= std::mem::take(&mut settings.has_revealed)
+            || (self.records.is_some()
+                && self
+                    .has_topic_visibility_changed(connection, draft.image())
+                    .await);
 
         let has_lost_topic = self
             .image
@@ -472,7 +482,7 @@ impl ClientView {
         self.hidden.follow(draft.image(), has_lost_topic);
 
         self.image = draft.image().clone();
-        self.limits.unreadable_config_topic_count = settings.closed.len();
+        self.limits.unreadable_config_topic_count = settings.denied_topics.len();
         self.limits.highest_static_min_isr = settings.min_isr.clone();
         self.known_settings = settings;
         if let Some(all) = &mut self.records {

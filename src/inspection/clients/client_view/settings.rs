@@ -23,7 +23,7 @@ const TOPICS_PER_REQUEST: usize = 100;
 #[derive(Clone, Default)]
 pub(super) struct Settings {
     /// The topics on which the principal lacks DESCRIBE_CONFIGS.
-    pub(super) closed: BTreeSet<String>,
+    pub(super) denied_topics: BTreeSet<String>,
     /// The highest `min.insync.replicas` in the brokers' static configs; see
     /// [`kraftd_diagnosis::facts::broker_view::BrokerView::highest_static_min_isr`].
     pub(super) min_isr: Fact<usize>,
@@ -35,14 +35,14 @@ pub(super) struct Settings {
 }
 
 /// The values among `described` that are set at `place`.
-fn set_at(place: Place, described: &Layers) -> BTreeMap<String, Option<String>> {
+fn values_set_at(place: Place, described: &Layers) -> BTreeMap<String, Option<String>> {
     let layers = described.values().flatten();
     let own = layers.filter(|layer| layer.place == place);
     own.map(|layer| (layer.key.clone(), Some(layer.value.clone())))
         .collect()
 }
 
-fn min_isr_in_file(described: &Layers) -> Option<usize> {
+fn static_min_isr(described: &Layers) -> Option<usize> {
     let mut layers = described.get(MIN_ISR)?.iter();
     let line = layers.find(|layer| matches!(layer.place, Place::File | Place::Default));
     line?.value.parse().ok()
@@ -68,15 +68,15 @@ impl Settings {
                     // The topic was deleted after the listing.
                     Some(Err(ErrorCode::UnknownTopicOrPartition)) => draft.remove_named(topic)?,
                     Some(Ok(described)) => {
-                        let own = set_at(Place::Topic, &described);
+                        let own = values_set_at(Place::Topic, &described);
                         let has_changed = draft.set_settings(&ConfigResource::topic(topic), own)?;
-                        self.has_revealed |= self.closed.remove(topic) && has_changed;
+                        self.has_revealed |= self.denied_topics.remove(topic) && has_changed;
                     }
-                    Some(Err(_)) | None => drop(self.closed.insert(topic.clone())),
+                    Some(Err(_)) | None => drop(self.denied_topics.insert(topic.clone())),
                 }
             }
         }
-        self.closed
+        self.denied_topics
             .retain(|name| draft.image().topic_by_name(name).is_some());
         Ok(())
     }
@@ -93,7 +93,9 @@ impl Settings {
         let image = draft.image().clone();
         let names = image.topics_unordered().map(|topic| topic.name());
         // Ask about three topics, because a single one may have been deleted since the listing.
-        let open = names.filter(|name| !self.closed.contains(*name)).take(3);
+        let open = names
+            .filter(|name| !self.denied_topics.contains(*name))
+            .take(3);
         let question = Question {
             topics: open.map(str::to_owned).collect(),
             keys: None,
@@ -107,7 +109,7 @@ impl Settings {
         let Some(described) = found?.into_values().flatten().next() else {
             return Ok(());
         };
-        let cluster_wide = set_at(Place::Cluster, &described);
+        let cluster_wide = values_set_at(Place::Cluster, &described);
         self.set(draft, ConfigResource::all_brokers(), cluster_wide)?;
 
         let active = image.brokers().values().filter(|broker| !broker.fenced);
@@ -122,13 +124,13 @@ impl Settings {
             }
         });
 
-        let mut highest = min_isr_in_file(&described);
+        let mut highest = static_min_isr(&described);
         let mut gap = None;
         for (id, answer) in answers.await {
             match answer {
                 Ok(own) => {
-                    highest = highest.max(min_isr_in_file(&own));
-                    let dynamic = set_at(Place::Broker, &own);
+                    highest = highest.max(static_min_isr(&own));
+                    let dynamic = values_set_at(Place::Broker, &own);
                     self.set(draft, ConfigResource::broker(id), dynamic)?;
                 }
                 Err(why) => gap = Some(why),

@@ -5,6 +5,7 @@ use std::slice::from_ref;
 use kafka_protocol::messages as m;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kraftd_common::listed_topic::ListedTopic;
 use kraftd_core::controller::security::authorize::Operation;
 use kraftd_core::records::{AccessControlEntryRecord, PartitionRecord};
 use kraftd_core::types::ErrorCode;
@@ -19,33 +20,23 @@ use crate::wire::shapes;
 /// The code in an ACL filter that matches any value.
 const ANY: i8 = 1;
 
-/// A topic in the response to Metadata, which lacks the eligible leader replicas.
-pub struct ListedTopic {
-    pub name: String,
-    pub is_denied: bool,
-    pub partitions: Vec<PartitionRecord>,
-}
-
-impl ListedTopic {
-    fn of(topic: MetadataResponseTopic) -> Option<Self> {
-        let mut partitions =
-            Vec::from_iter(topic.partitions.iter().map(|listed| PartitionRecord {
-                topic_id: topic.topic_id,
-                partition_id: listed.partition_index,
-                replicas: ids(&listed.replica_nodes),
-                isr: ids(&listed.isr_nodes),
-                leader: listed.leader_id.0,
-                leader_epoch: listed.leader_epoch,
-                directories: directories(&listed.replica_nodes, &listed.offline_replicas),
-                ..PartitionRecord::default()
-            }));
-        partitions.sort_unstable_by_key(|partition| partition.partition_id);
-        Some(Self {
-            name: topic.name?.to_string(),
-            is_denied: topic.error_code == ErrorCode::TopicAuthorizationFailed.code(),
-            partitions,
-        })
-    }
+fn listed_topic(topic: MetadataResponseTopic) -> Option<ListedTopic> {
+    let mut partitions = Vec::from_iter(topic.partitions.iter().map(|listed| PartitionRecord {
+        topic_id: topic.topic_id,
+        partition_id: listed.partition_index,
+        replicas: ids(&listed.replica_nodes),
+        isr: ids(&listed.isr_nodes),
+        leader: listed.leader_id.0,
+        leader_epoch: listed.leader_epoch,
+        directories: directories(&listed.replica_nodes, &listed.offline_replicas),
+        ..PartitionRecord::default()
+    }));
+    partitions.sort_unstable_by_key(|partition| partition.partition_id);
+    Some(ListedTopic {
+        name: topic.name?.to_string(),
+        is_denied: topic.error_code == ErrorCode::TopicAuthorizationFailed.code(),
+        partitions,
+    })
 }
 
 impl Connection {
@@ -71,7 +62,7 @@ impl Connection {
 
         let shapes = from_ref(&shapes::METADATA_RESPONSE);
         let response: Option<m::MetadataResponse> = decode(shapes, version, body).ok();
-        Ok(response.map(|response| response.topics.into_iter().filter_map(ListedTopic::of)))
+        Ok(response.map(|response| response.topics.into_iter().filter_map(listed_topic)))
     }
 
     /// Sends Metadata for the topics in `names`. The broker logs each name on which the principal
@@ -100,7 +91,7 @@ impl Connection {
         names: &[String],
     ) -> Result<Vec<ListedTopic>, PeerError> {
         let topics = self.list_named(names).await?.topics.into_iter();
-        Ok(topics.filter_map(ListedTopic::of).collect())
+        Ok(topics.filter_map(listed_topic).collect())
     }
 
     /// Those of `names` on which the user may not do `operation`. The response has a bit for each

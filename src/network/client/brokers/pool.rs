@@ -9,6 +9,7 @@ use kraftd_common::backoff::Backoff;
 use kraftd_common::certificate::Handshake;
 use kraftd_common::directory::Directory;
 use kraftd_common::layers::{Described, Description, Question};
+use kraftd_common::listed_topic::ListedTopic;
 use kraftd_common::reason::{Permission, PortSymptom, Reason};
 use kraftd_core::controller::protections::OffsetQueryResult;
 use kraftd_core::image::{Broker, configs};
@@ -19,7 +20,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::client::{BrokerClient, FailedQuery, Recipient, is_closed_while_kept};
-use super::cluster::ListedTopic;
 use super::log_ends::{self, Identified};
 use crate::client::peer::connection::Connection;
 use crate::client::peer::errors::PeerError;
@@ -36,10 +36,10 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const DISKS_TIMEOUT: Duration = Duration::from_secs(1_800);
 /// A sampled broker without a response for this time is silent. [`TIMEOUT`] is longer, and would
 /// look like a failure.
-const SILENCE: Duration = Duration::from_secs(3);
+const SILENT_AFTER: Duration = Duration::from_secs(3);
 /// The longest backoff that remains after [`Pool::forget_refusals`]. A new ACL or new credentials
 /// take effect within this time.
-const RETRY: Duration = Duration::from_secs(15);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(15);
 /// The most round trips that opening a connection takes, with TLS, SASL and the proof of the id.
 const OPENING_ROUND_TRIPS: u32 = 12;
 const IDLE_PER_BROKER: usize = 3;
@@ -75,6 +75,12 @@ impl Target {
         self.address.is_ok()
     }
 
+    /// The state of this broker among `states`, unless it belongs to another registration.
+    fn state_in<'a>(&self, states: &'a mut BrokerStates) -> Option<&'a mut BrokerState> {
+        let state = states.get_mut(&self.id)?;
+        (state.registration == self.registration).then_some(state)
+    }
+
     fn recipient(&self) -> Result<Recipient, Reason> {
         Ok(Recipient {
             broker: self.id,
@@ -89,19 +95,21 @@ impl Target {
 struct BrokerState {
     registration: (BrokerEpoch, bool),
     idle: Vec<Identified>,
-    pause: Backoff,
+    backoff: Backoff,
     /// Whether the broker has denied access to its configs, and has logged that denial.
-    hides_settings: bool,
+    denies_configs: bool,
     /// The last failure, with the time at which its backoff ends.
     failure: Option<(Instant, Reason)>,
     /// Whether `failure` is a refusal, which the broker logs, and only the operator can end.
     is_refused: bool,
 }
 
+type BrokerStates = HashMap<NodeId, BrokerState>;
+
 pub struct Pool {
     client: BrokerClient,
     disks_timeout: Duration,
-    brokers: Mutex<HashMap<NodeId, BrokerState>>,
+    brokers: Mutex<BrokerStates>,
     idle_max: usize,
 }
 
@@ -125,7 +133,7 @@ impl Pool {
                 listener,
             },
             brokers: Mutex::default(),
-            // A new connection for each query would cost the brokers many logins.
+            // A new connection for each query would cost the brokers many authentications.
             idle_max: (OpenFiles::raise().kept_max() as usize / 2).max(3 * IDLE_PER_BROKER),
         }
     }
@@ -178,9 +186,9 @@ impl Pool {
     /// about them only checks that it responds.
     pub async fn describe(&self, to: &Target, question: &Question) -> Described {
         let (_, is_fenced) = to.registration;
-        let hides = self.with_state(to, |known| known.hides_settings);
+        let denies_configs = self.with_state(to, |state| state.denies_configs);
         let described = self.query(to, |mut open| async move {
-            let found = describe(&mut open.connection, to.id, question, hides).await?;
+            let found = describe(&mut open.connection, to.id, question, denies_configs).await?;
             Ok((found, open))
         });
         let found = described.await.map_err(|why| match why {
@@ -189,7 +197,7 @@ impl Pool {
             _ => why,
         })?;
 
-        self.with_state(to, |known| known.hides_settings |= found.is_none());
+        self.with_state(to, |state| state.denies_configs |= found.is_none());
         found.ok_or(Reason::Denied(Permission::DescribeConfigs))
     }
 
@@ -197,7 +205,7 @@ impl Pool {
     /// After a timeout, the result is the time that has passed.
     pub async fn response_time(&self, to: &Target) -> Result<Duration, Reason> {
         // An earlier failure is no measurement.
-        if let Some(why) = self.failure(to) {
+        if let Some(why) = self.failure_in_backoff(to) {
             return Err(why);
         }
 
@@ -227,8 +235,8 @@ impl Pool {
         let handshake = Box::pin(self.client.try_connection(&to.recipient()?)).await?;
 
         // The port responds again, so other queries must not fail with the error of its outage.
-        self.with_state(to, |known| {
-            known.failure.take_if(|(_, why)| why.symptom().is_some());
+        self.with_state(to, |state| {
+            state.failure.take_if(|(_, why)| why.symptom().is_some());
         });
         Ok(handshake)
     }
@@ -270,8 +278,8 @@ impl Pool {
         to: &Target,
         queries: &[LogQuery],
     ) -> Result<(OffsetQueryResult, Vec<LogEnds>), Reason> {
-        if let Some(why) = self.failure(to)
-            && self.with_state(to, |known| known.is_refused)
+        if let Some(why) = self.failure_in_backoff(to)
+            && self.with_state(to, |state| state.is_refused)
         {
             return Err(why);
         }
@@ -280,11 +288,11 @@ impl Pool {
         let request = self.send(to, &recipient, |mut open| async move {
             Ok((open.connection.describe_features().await?.epoch, open))
         });
-        let Ok(response) = timeout(SILENCE, request).await else {
+        let Ok(response) = timeout(SILENT_AFTER, request).await else {
             // Without an open port, the cause can also be the network of this process.
             let host = recipient.address.host().bare();
             let connect = TcpStream::connect((&*host, recipient.address.port));
-            return match timeout(SILENCE, connect).await {
+            return match timeout(SILENT_AFTER, connect).await {
                 Ok(Ok(_)) => Ok((OffsetQueryResult::Silent, Vec::new())),
                 _ => Err(Reason::Other("no response in time".to_owned())),
             };
@@ -292,7 +300,7 @@ impl Pool {
         let (offset, open) = response.map_err(|failed| {
             let why = Reason::Other(failed.failure.to_string());
             if failed.failure.is_refusal() {
-                self.fail(to, failed);
+                self.start_backoff(to, failed);
             }
             why
         })?;
@@ -308,7 +316,7 @@ impl Pool {
             }
         }
         if let Some(open) = kept {
-            self.keep(to, open);
+            self.keep_idle(to, open);
         }
 
         let offset = match offset {
@@ -320,37 +328,37 @@ impl Pool {
 
     /// Shortens each backoff, so that a new ACL or new credentials soon take effect.
     pub fn forget_refusals(&self) {
-        for known in lock(&self.brokers).values_mut() {
-            known.hides_settings = false;
-            if let Some((end, _)) = &mut known.failure {
-                *end = (*end).min(Instant::now() + RETRY);
+        for state in lock(&self.brokers).values_mut() {
+            state.denies_configs = false;
+            if let Some((end, _)) = &mut state.failure {
+                *end = (*end).min(Instant::now() + RETRY_DELAY_MAX);
             }
         }
     }
 
     fn with_state<T>(&self, to: &Target, work: impl FnOnce(&mut BrokerState) -> T) -> T {
         let mut brokers = lock(&self.brokers);
-        let known = brokers.entry(to.id).or_default();
-        if known.registration != to.registration {
-            *known = BrokerState {
+        let state = brokers.entry(to.id).or_default();
+        if state.registration != to.registration {
+            *state = BrokerState {
                 registration: to.registration,
                 ..BrokerState::default()
             };
         }
-        work(known)
+        work(state)
     }
 
     /// The broker's last failure, if its backoff has not ended yet.
-    fn failure(&self, to: &Target) -> Option<Reason> {
-        let (end, why) = self.with_state(to, |known| known.failure.clone())?;
+    fn failure_in_backoff(&self, to: &Target) -> Option<Reason> {
+        let (end, why) = self.with_state(to, |state| state.failure.clone())?;
         (Instant::now() < end).then_some(why)
     }
 
     /// Takes an idle connection that is still usable, and closes those that are not.
-    fn idle(&self, to: &Target) -> Option<Identified> {
-        self.with_state(to, |known| {
-            known.idle.retain(|open| open.connection.is_reusable());
-            known.idle.pop()
+    fn take_idle(&self, to: &Target) -> Option<Identified> {
+        self.with_state(to, |state| {
+            state.idle.retain(|open| open.connection.is_reusable());
+            state.idle.pop()
         })
     }
 
@@ -359,13 +367,13 @@ impl Pool {
     where
         F: Future<Output = Result<(T, Identified), PeerError>>,
     {
-        if let Some(why) = self.failure(to) {
+        if let Some(why) = self.failure_in_backoff(to) {
             return Err(why);
         }
 
         let response = self.send(to, &to.recipient()?, request).await;
-        let (value, open) = response.map_err(|failed| self.fail(to, failed))?;
-        self.keep(to, open);
+        let (value, open) = response.map_err(|failed| self.start_backoff(to, failed))?;
+        self.keep_idle(to, open);
         Ok(value)
     }
 
@@ -377,7 +385,7 @@ impl Pool {
         recipient: &Recipient,
         request: impl Fn(Identified) -> F,
     ) -> Result<(T, Identified), FailedQuery> {
-        if let Some(open) = self.idle(to) {
+        if let Some(open) = self.take_idle(to) {
             match Box::pin(request(open)).await {
                 Err(error) if is_closed_while_kept(&error) => {}
                 result => return Ok(result?),
@@ -395,38 +403,32 @@ impl Pool {
     }
 
     /// Starts the broker's backoff, and closes its idle connections.
-    fn fail(&self, to: &Target, failed: FailedQuery) -> Reason {
+    fn start_backoff(&self, to: &Target, failed: FailedQuery) -> Reason {
         let is_refusal = failed.failure.is_refusal();
         let address = to.address.as_ref().map(ToString::to_string);
         let why = failed.into_reason(address.unwrap_or_default());
 
         let mut brokers = lock(&self.brokers);
-        if let Some(known) = brokers
-            .get_mut(&to.id)
-            .filter(|known| known.registration == to.registration)
-        {
-            let pause = Duration::from_millis(known.pause.next_ms(is_refusal));
-            known.failure = Some((Instant::now() + pause, why.clone()));
-            known.is_refused = is_refusal;
-            known.idle.clear();
+        if let Some(state) = to.state_in(&mut brokers) {
+            let backoff = Duration::from_millis(state.backoff.next_ms(is_refusal));
+            state.failure = Some((Instant::now() + backoff, why.clone()));
+            state.is_refused = is_refusal;
+            state.idle.clear();
         }
         why
     }
 
     /// Keeps a connection that has worked.
-    fn keep(&self, to: &Target, open: Identified) {
+    fn keep_idle(&self, to: &Target, open: Identified) {
         let mut brokers = lock(&self.brokers);
         // A broker gets further connections only while each other broker can have one.
-        let idle = brokers.values().map(|known| known.idle.len());
+        let idle = brokers.values().map(|state| state.idle.len());
         let has_slot = idle.sum::<usize>() < self.idle_max;
         let share = (self.idle_max / brokers.len().max(1)).clamp(1, IDLE_PER_BROKER);
-        if let Some(known) = brokers
-            .get_mut(&to.id)
-            .filter(|known| known.registration == to.registration)
-        {
-            (known.pause, known.failure) = Default::default();
-            if has_slot && known.idle.len() < share {
-                known.idle.push(open);
+        if let Some(state) = to.state_in(&mut brokers) {
+            (state.backoff, state.failure) = Default::default();
+            if has_slot && state.idle.len() < share {
+                state.idle.push(open);
             }
         }
     }
@@ -438,7 +440,7 @@ async fn describe(
     connection: &mut Connection,
     id: NodeId,
     question: &Question,
-    hides_settings: bool,
+    denies_configs: bool,
 ) -> Result<Option<Description>, PeerError> {
     let mut found = Description {
         offset: connection.describe_features().await?.epoch,
@@ -449,7 +451,7 @@ async fn describe(
         found.topics = connection.list_topic_settings(question).await?;
         return Ok(Some(found));
     }
-    if hides_settings {
+    if denies_configs {
         return Ok(None);
     }
 

@@ -50,10 +50,10 @@ fn new_metadata() -> Arc<PublishedState> {
 
 /// An observer of a quorum that the Java controller leads, which does all of the poller's work.
 fn observer() -> (PollerSetup, Arc<Live>) {
-    let duty = PollerSetup {
+    let setup = PollerSetup {
         settings: PeerSettings::for_brokers(),
         listener: None,
-        is_at_entrance: false,
+        is_bootstrap_listener: false,
         has_http: true,
         controller: None,
     };
@@ -72,9 +72,9 @@ fn observer() -> (PollerSetup, Arc<Live>) {
         ..Status::default()
     });
 
-    assert!(duty.measures(&live), "it measures");
+    assert!(setup.measures(&live), "it measures");
     assert!(sickness::is_needed(&live), "it looks for sick brokers");
-    (duty, live)
+    (setup, live)
 }
 
 /// An old image keeps a copy of each partition that has changed since, which the fencing of a
@@ -82,8 +82,8 @@ fn observer() -> (PollerSetup, Arc<Live>) {
 #[tokio::test]
 async fn waiting_poller_keeps_no_image() {
     const WAITS: usize = 12;
-    let (duty, live) = observer();
-    let mut poller = pin!(duty.run(Arc::downgrade(&live)));
+    let (setup, live) = observer();
+    let mut poller = pin!(setup.run(Arc::downgrade(&live)));
 
     // Each time that all tasks wait, the node publishes an image that shares nothing with the last.
     let mut waits = 0;

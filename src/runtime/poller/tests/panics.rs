@@ -43,13 +43,13 @@ fn panic_is_the_outcome_of_a_job() {
             pace: Pace::Quick,
             ..PollerOptions::default()
         };
-        let mut running = Measurement::new(BrokerPoller::new(options, BTreeSet::new()), pool);
+        let mut runner = PollerRunner::new(BrokerPoller::new(options, BTreeSet::new()), pool, 90);
 
         let panic = Reason::from(QueryPanic);
         loop {
-            running.next_event(|| (image.clone(), None), 90).await;
-            let brokers = running.poller.facts(running.present(&image, None, 90));
-            if brokers[&NodeId(1)].disks.gap() == Some(&panic) {
+            runner.next_event(|| (image.clone(), None)).await;
+            let brokers = runner.poller.facts(runner.input(&image, None));
+            if brokers[&1].disks.gap() == Some(&panic) {
                 break;
             }
         }
@@ -59,13 +59,13 @@ fn panic_is_the_outcome_of_a_job() {
 #[test]
 fn broker_is_sampled_again_after_a_panic() {
     with_panicking_queries(async |pool, image| {
-        let mut running = Measurement::new(BrokerPoller::default(), pool);
-        running.is_measuring = false;
-        running.poller.set_sampling(true);
+        let mut runner = PollerRunner::new(BrokerPoller::default(), pool, 90);
+        runner.is_measuring = false;
+        runner.poller.set_sampling(true);
 
         let mut panic_count = 0;
         while panic_count < 2 {
-            let event = running.next_event(|| (image.clone(), None), 90).await;
+            let event = runner.next_event(|| (image.clone(), None)).await;
             if let PollerEvent::RoundEnded(round) = event
                 && let Some(failure) = round.failure
             {
