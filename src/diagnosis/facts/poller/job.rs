@@ -19,6 +19,8 @@ pub const TICK_MS: u64 = 250;
 /// A follower counts as late if it still lacks a message this long after the message was seen in
 /// the leader's log.
 pub const FOLLOWER_LATE_AFTER_MS: u64 = 40;
+/// The [`Job::slot`] of the search for sick brokers. The other polls count their slots from 0.
+pub(super) const SAMPLING_SLOT: usize = usize::MAX;
 
 /// The options of a poller: which facts it measures, and how often it queries the brokers.
 #[derive(Clone, Debug)]

@@ -43,7 +43,7 @@ use kraftd_core::types::{BrokerEpoch, Instant, NodeId, Uuid};
 pub(crate) use self::catch_up::FOLLOWER_STUCK_AFTER_MS;
 pub(crate) use self::coordinators::PROBE_GROUP_PREFIX;
 pub use self::disks::Urgency;
-use self::job::{Job, Outcome, Pace, PollerOptions, Task};
+use self::job::{Job, Outcome, Pace, PollerOptions, SAMPLING_SLOT, Task};
 pub(super) use self::leader_sampler::BROKERS_FOR_COMPARISON_MIN;
 use self::outage::PortOutage;
 use self::poll::{BrokerPoll, HighestConfigs, PollContext};
@@ -95,10 +95,6 @@ polls! {
     responses: responses::ResponseTimePoll,
     service: service::ServicePoll,
 }
-
-/// The [`Job::slot`] of the search for sick brokers. It follows the slots of the per-broker polls
-/// and the two slots of `ReplicationPoll`.
-const SAMPLING_SLOT: usize = POLL_COUNT + 2;
 
 /// The polls of one broker, with the broker epoch and phase to which their measurements belong.
 struct PolledBroker {

@@ -14,8 +14,7 @@ use kraftd_core::image::BrokerPhase;
 use kraftd_core::types::log_end::{LogAnswer, NoLogEnd, QueryFailure};
 use kraftd_core::types::{Instant, NodeId, SickBroker, Uuid};
 
-use super::SAMPLING_SLOT;
-use super::job::{Job, Outcome, Pace, Task};
+use super::job::{Job, Outcome, Pace, SAMPLING_SLOT, Task};
 use super::poll::PollerInput;
 use crate::{Fact, SuspectedBrokers};
 
