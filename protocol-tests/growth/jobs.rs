@@ -340,6 +340,7 @@ fn outcome(task: &Task) -> Outcome {
     };
     match task {
         Task::ListTopics(_) => Outcome::Topics(Ok(Vec::new())),
+        Task::Sample(_) => task.failed(Reason::NotAsked),
         Task::DescribeLogDirs { .. } => Outcome::Disks(Ok(Vec::new())),
         Task::DescribeConfigs(_) => Outcome::Configs(Ok(Description::default())),
         Task::Connect => Outcome::Connected(Err(Reason::Other(String::new()))),
@@ -360,7 +361,12 @@ fn outcome(task: &Task) -> Outcome {
 
 fn ends_of(
     probe: &kraftd_diagnosis::facts::poller::job::PartitionProbe,
-) -> impl Iterator<Item = ((kraftd_core::image::PartitionKey, i32), i64)> {
+) -> impl Iterator<
+    Item = (
+        (kraftd_core::image::PartitionKey, kraftd_core::types::NodeId),
+        i64,
+    ),
+> {
     probe.peers.iter().map(|peer| ((probe.key(), *peer), 0))
 }
 

@@ -9,6 +9,7 @@ pub mod directory;
 pub mod drill;
 mod failure;
 pub mod layers;
+pub mod listed_topic;
 pub mod reason;
 pub mod stray;
 

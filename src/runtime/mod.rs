@@ -78,7 +78,7 @@ use self::monitor::Monitor;
 pub use self::own_facts::volume;
 use self::parts::FirstImage;
 pub use self::parts::{check_authorizer, settings_in};
-pub use self::poller::Measurement;
+pub use self::poller::{PollerEvent, PollerRunner};
 use self::process::Process;
 pub use self::protections::try_file;
 pub use self::signals::exit_on_stop;

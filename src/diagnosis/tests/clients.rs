@@ -67,7 +67,7 @@ impl Model {
                     offsets: probes
                         .iter()
                         .filter(|probe| probe.partition.topic.as_ref() == "t")
-                        .map(|probe| ((probe.key(), 1), offset))
+                        .map(|probe| ((probe.key(), NodeId(1)), offset))
                         .collect(),
                     ..QueriedOffsets::default()
                 });

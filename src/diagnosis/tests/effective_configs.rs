@@ -135,7 +135,7 @@ impl Watch {
             for job in self.poller.start_due_jobs(self.cluster.present(self.now)) {
                 let outcome = match &job.task {
                     Task::DescribeConfigs(question) => {
-                        Outcome::Configs(Ok(self.describe(job.broker, question)))
+                        Outcome::Configs(Ok(self.describe(job.broker.0, question)))
                     }
                     _ => Outcome::Disks(Err(Reason::Unanswered)),
                 };

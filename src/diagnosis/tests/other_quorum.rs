@@ -104,7 +104,7 @@ fn poller_compares_the_last_two_offsets_of_a_fenced_broker() {
     for second in 0..60 {
         let present = cluster.present(Instant(second * 1_000));
         for job in poller.start_due_jobs(present) {
-            if job.broker == 1
+            if job.broker.0 == 1
                 && matches!(job.task, Task::DescribeConfigs(_))
                 && let Some(offset) = offsets.next()
             {

@@ -1,6 +1,6 @@
 //! What a running node shares with readers on other threads. Reading never blocks the core.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -17,15 +17,16 @@ use kraftd_core::types::credentials::CredentialReport;
 use kraftd_core::types::protection::{Protection, ProtectionState, ProtectionStatus};
 use kraftd_core::types::report::NodeReport;
 use kraftd_core::types::{BrokerNote, NodeId, Offset, ReplicaKey, SickBroker, Timestamp};
+use kraftd_diagnosis::ClusterFacts;
 use kraftd_diagnosis::checks::quorum::mark_voters_with_findings;
 use kraftd_diagnosis::facts::broker::Brokers;
 use kraftd_diagnosis::facts::broker::why_no_broker_serves;
 use kraftd_diagnosis::facts::destination::AddressTests;
 use kraftd_diagnosis::facts::node::{LocalNode, VoterQueryResult, controller_answers};
+use kraftd_diagnosis::facts::poller::SamplingRound;
 use kraftd_diagnosis::facts::source::NamedSource;
 use kraftd_diagnosis::facts::source::Source;
 use kraftd_diagnosis::health::LastApplied;
-use kraftd_diagnosis::{ClusterFacts, Fact, SuspectedBrokers};
 use kraftd_network::client::brokers::Pool;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -47,14 +48,6 @@ struct Measured {
     report: Bytes,
 }
 
-/// The result of an observer's own search for sick brokers.
-#[derive(Debug)]
-pub struct Sampled {
-    pub diagnoses: Vec<SickBroker>,
-    /// The followers that are in the ISR, but whose replication has stalled.
-    pub stalled: BTreeSet<i32>,
-}
-
 /// The image, the status and the recent changes of a running node.
 #[derive(Debug)]
 pub struct Live {
@@ -66,7 +59,8 @@ pub struct Live {
     recent: Recent,
     dir: PathBuf,
     rehearsed: ArcSwapOption<RehearsalCounts>,
-    sampled: ArcSwap<Fact<Sampled>>,
+    /// The last round of an observer's own search for sick brokers.
+    sampled: ArcSwapOption<SamplingRound>,
     min_isr: ArcSwapOption<usize>,
     measured: ArcSwapOption<Measured>,
     broker_pool: ArcSwap<Weak<Pool>>,
@@ -98,7 +92,7 @@ impl Live {
             recent: Recent::default(),
             dir,
             rehearsed: ArcSwapOption::empty(),
-            sampled: ArcSwap::default(),
+            sampled: ArcSwapOption::empty(),
             min_isr: ArcSwapOption::empty(),
             measured: ArcSwapOption::empty(),
             broker_pool: ArcSwap::default(),
@@ -163,8 +157,8 @@ impl Live {
         self.rehearsed.store(counts.map(Arc::new));
     }
 
-    pub fn set_sampled(&self, found: Fact<Sampled>) {
-        self.sampled.store(Arc::new(found));
+    pub fn set_sampled(&self, round: Option<SamplingRound>) {
+        self.sampled.store(round.map(Arc::new));
     }
 
     pub fn set_address_tests(&self, results: AddressTests) {
@@ -327,10 +321,9 @@ impl Live {
     /// The facts of [`Self::quorum_facts`], and this node's own measurements.
     pub fn facts(&self, status: &Arc<Status>) -> ClusterFacts {
         let mut facts = self.quorum_facts(status);
-        facts.suspected_brokers = self.sampled.load().map(|found| SuspectedBrokers {
-            brokers: found.stalled.iter().copied().map(NodeId).collect(),
-            has_sampling_ended: false,
-        });
+        if let Some(round) = &*self.sampled.load() {
+            facts.suspected_brokers = round.suspected_brokers(false);
+        }
         let brokers = self.measured().map(|own| own.brokers.clone());
         let brokers = brokers.unwrap_or_default();
         if let Some(why) = why_no_broker_serves(&brokers)
@@ -375,7 +368,7 @@ impl Live {
 
     fn own_notes(&self) -> Vec<BrokerNote> {
         let sampled = self.sampled.load();
-        let found = sampled.value().into_iter();
+        let found = sampled.iter();
         let diagnoses = found.flat_map(|found| &found.diagnoses);
         diagnoses.map(SickBroker::note).collect()
     }
