@@ -12,7 +12,7 @@ use kraftd_config::{Config, Purpose, Scope};
 use kraftd_core::types::Timestamp;
 use kraftd_harness::phrase::phrase;
 use kraftd_security::auth::{
-    ClientExchange, ClientLogin, LoginError, Mechanisms, NoCredentials, ServerStep, gssapi,
+    AuthError, ClientExchange, Mechanisms, NoCredentials, SaslCredentials, ServerStep, gssapi,
 };
 
 const NOW: Timestamp = Timestamp(0);
@@ -84,7 +84,7 @@ fn receive(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 /// Runs a JVM client with this authorization id against our server: the name of its principal.
-fn log_in_with_java(mechanisms: &Mechanisms, authorization_id: &str) -> Result<String, LoginError> {
+fn log_in_with_java(mechanisms: &Mechanisms, authorization_id: &str) -> Result<String, AuthError> {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let port = address.port().to_string();
@@ -131,7 +131,7 @@ fn java_client_that_wants_to_be_another_user_gets_its_own_name() {
 }
 
 fn client() -> Box<dyn ClientExchange> {
-    let login = ClientLogin::new(&scope("sasl.mechanism.controller.protocol=GSSAPI"));
+    let login = SaslCredentials::new(&scope("sasl.mechanism.controller.protocol=GSSAPI"));
     let (login, _) = login.unwrap_or_else(|findings| panic!("{findings:#?}"));
     login.start("localhost", NOW).unwrap()
 }

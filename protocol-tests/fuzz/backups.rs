@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use kraftd::cli::fsck::{SOUND, fsck};
-use kraftd_core::records::batch::{Peek, peek};
+use kraftd_core::records::batch::{PeekResult, peek};
 use kraftd_core::types::Offset;
 use kraftd_storage::backup::archive::with_unpacked;
 use kraftd_storage::backup::rebuild::Quorum;
@@ -38,7 +38,7 @@ fn correct(mut rest: &mut [u8]) -> Option<()> {
         block.copy_from_slice(header.as_bytes());
         let mut file;
         (file, rest) = after.split_at_mut_checked(size.checked_next_multiple_of(BLOCK)?)?;
-        while let Peek::Batch(header) = peek(file) {
+        while let PeekResult::Batch(header) = peek(file) {
             let batch;
             (batch, file) = file.split_at_mut(header.size());
             let checksum = crc32c::crc32c(&batch[21..]);

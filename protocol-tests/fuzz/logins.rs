@@ -10,7 +10,7 @@ use kraftd_config::jvm::Options;
 use kraftd_config::{Scope, jaas};
 use kraftd_core::types::Timestamp;
 use kraftd_security::auth::oauth::{KeySet, LOGIN_MODULE, Request, TokenSource, Validator};
-use kraftd_security::auth::{ClientLogin, Mechanisms, NoCredentials, ServerStep};
+use kraftd_security::auth::{Mechanisms, NoCredentials, SaslCredentials, ServerStep};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 
@@ -148,7 +148,7 @@ pub(crate) fn sasl_messages() -> Vec<Vec<u8>> {
 
 /// Gives the messages to the server of each mechanism, and to a client of SCRAM.
 pub(crate) fn sasl(bytes: &[u8]) -> bool {
-    static SIDES: LazyLock<(Vec<Mechanisms>, ClientLogin)> = LazyLock::new(|| {
+    static SIDES: LazyLock<(Vec<Mechanisms>, SaslCredentials)> = LazyLock::new(|| {
         let settings = |name: &str, module: &str| {
             let entry = format!(
                 "org.apache.kafka.common.security.{module}LoginModule required username=ann \
@@ -168,7 +168,7 @@ pub(crate) fn sasl(bytes: &[u8]) -> bool {
         let servers = all
             .iter()
             .map(|it| Mechanisms::new(it, Arc::new(NoCredentials)).unwrap().0);
-        (servers.collect(), ClientLogin::new(&all[0]).unwrap().0)
+        (servers.collect(), SaslCredentials::new(&all[0]).unwrap().0)
     });
     let mut client = SIDES.1.start("localhost", NOW).unwrap();
     let _ = client.step(&[]).and_then(|_| client.step(bytes));

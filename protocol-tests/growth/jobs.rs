@@ -15,7 +15,7 @@ use kraftd_core::controller::protections::{
 };
 use kraftd_core::image::Image;
 use kraftd_core::records::batch::Batch;
-use kraftd_core::types::protection::Trial;
+use kraftd_core::types::protection::AccessTest;
 use kraftd_core::types::{Instant, NodeId, Offset};
 use kraftd_diagnosis::acceptance::Acceptance;
 use kraftd_diagnosis::facts::digest::TopicDigestTracker;
@@ -27,7 +27,7 @@ use kraftd_diagnosis::facts::report;
 use kraftd_diagnosis::facts::series::SeriesRecorder;
 use kraftd_diagnosis::protections::exemption::CrashDetectionExemption;
 use kraftd_diagnosis::protections::judge::{ProtectionEvidence, brokers_without_directory_ids};
-use kraftd_diagnosis::protections::permissions::full_trial_sample;
+use kraftd_diagnosis::protections::permissions::full_test_sample;
 use kraftd_diagnosis::protections::unverified_permissions::AccessDoubts;
 use kraftd_diagnosis::{Counts, MinIsrDefaults, Scope, Subject, Timeline, Verdict, diagnose};
 use kraftd_harness::growth::cluster::{FIRST_BROKER, topic};
@@ -149,7 +149,7 @@ pub(crate) const ROWS: &[Row] = &[
     of_brokers("protections: after a new ACL", |scenario| {
         protections(scenario, 3, new_acl(&topic(scenario.round)));
     }),
-    row("protections: the trial of a new doubt", short_trial).grows(
+    row("protections: the trial of a new doubt", short_test).grows(
         &[Topics, Partitions],
         "it searches for 2,000 partitions of the broker",
     ),
@@ -163,7 +163,7 @@ pub(crate) const ROWS: &[Row] = &[
     row("protections: the whole trial of a broker", |scenario| {
         let broker = scenario.image.broker(NodeId(FIRST_BROKER)).unwrap();
         let chosen = count(|| {
-            full_trial_sample(
+            full_test_sample(
                 scenario.image,
                 Offset::ZERO,
                 broker,
@@ -285,52 +285,52 @@ fn scrape(scenario: &mut Scenario<'_>, version: i16, request: Request) -> Verdic
     verdict
 }
 
-/// One broker has passed the trials of all doubts.
-fn all_passed(image: &Image) -> (AccessDoubts, BTreeMap<NodeId, Trial>) {
+/// One broker has passed the access tests of all doubts.
+fn all_passed(image: &Image) -> (AccessDoubts, BTreeMap<NodeId, AccessTest>) {
     let mut doubts = AccessDoubts::of(image, LOGIN);
-    let trial = Trial {
+    let access_test = AccessTest {
         has_read: Some(true),
         passed: doubts.all_hashes().collect(),
-        ..Trial::default()
+        ..AccessTest::default()
     };
-    let trials = BTreeMap::from([(NodeId(FIRST_BROKER), trial)]);
-    doubts.reset_to_trials(&trials);
-    (doubts, trials)
+    let access_tests = BTreeMap::from([(NodeId(FIRST_BROKER), access_test)]);
+    doubts.reset_to_tests(&access_tests);
+    (doubts, access_tests)
 }
 
-fn short_trial(scenario: &mut Scenario<'_>) {
-    let (mut doubts, mut trials) = all_passed(scenario.quorum.image());
+fn short_test(scenario: &mut Scenario<'_>) {
+    let (mut doubts, mut access_tests) = all_passed(scenario.quorum.image());
     scenario
         .quorum
         .write(3, new_acl(&topic(10 * scenario.round)));
     let (image, mut taken) = (scenario.quorum.image(), BTreeSet::new());
-    doubts.update(image, LOGIN, &mut trials);
+    doubts.update(image, LOGIN, &mut access_tests);
     let changed = image.topic_by_name(&topic(10 * scenario.round)).unwrap();
     let leader = changed.found_partitions().next().unwrap().state.leader();
     let broker = image.broker(NodeId(leader)).unwrap();
-    count(|| doubts.short_trial_sample(image, Offset::ZERO, broker, LOGIN, &mut taken));
+    count(|| doubts.short_test_sample(image, Offset::ZERO, broker, LOGIN, &mut taken));
     assert_eq!(taken.len(), 1);
 }
 
 /// The second after the request.
 fn protections(scenario: &mut Scenario<'_>, version: i16, request: Request) {
-    let (mut doubts, mut trials) = all_passed(scenario.quorum.image());
+    let (mut doubts, mut access_tests) = all_passed(scenario.quorum.image());
     scenario.quorum.write(version, request);
     let (image, settings) = (scenario.quorum.image(), &scenario.quorum.settings);
     count(|| {
-        doubts.update(image, LOGIN, &mut trials);
+        doubts.update(image, LOGIN, &mut access_tests);
         let means = ProtectionEvidence {
             policy: ProtectionPolicy::resolve(image, settings),
             user: LOGIN,
             authorizer: settings.authorizer.as_ref(),
-            trials: &trials,
+            access_tests: &access_tests,
             doubts: &doubts,
             brokers_without_directory_ids: &[],
             exemption: None,
         };
-        means.standings()
+        means.statuses()
     });
-    assert!(doubts.untested_access(&trials).count() <= 1);
+    assert!(doubts.untested_access(&access_tests).count() <= 1);
 }
 
 fn outcome(task: &Task) -> Outcome {

@@ -116,7 +116,7 @@ fn each_logger_names_a_module() {
     let modules = Vec::from_iter(modules.filter(|it| *it != "audit"));
     assert!(!modules.is_empty());
     for module in modules {
-        // `public_target` in `cli/logging.rs` renames this one.
+        // `logger_name` in `cli/logging.rs` renames this one.
         let module = module.replace("server.peer", "client.peer");
         let exists = ["src", "src/core", "src/network"].iter().any(|part| {
             let path = root().join(part).join(module.replace('.', "/"));

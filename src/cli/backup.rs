@@ -18,7 +18,7 @@ use kraftd_storage::directory::random_id;
 use serde_json::json;
 
 use super::addresses::FetchArgs;
-use super::past::{self, Past};
+use super::past::{self, ReplayedImage};
 use super::remote::Remote;
 use super::streams::{STDERR, STDOUT};
 use super::{json_error, path, report, timeout, verified};
@@ -132,7 +132,10 @@ fn check_arguments(source: Option<&PathBuf>, file: &Path) -> anyhow::Result<()> 
 
 /// Writes the backup to a temporary file, verifies it, and only then copies it to stdout. Returns
 /// the cluster id and the metadata in the backup.
-fn write_to_stdout(origin: Origin, cluster_id: Option<&str>) -> anyhow::Result<(String, Past)> {
+fn write_to_stdout(
+    origin: Origin,
+    cluster_id: Option<&str>,
+) -> anyhow::Result<(String, ReplayedImage)> {
     let dir = archive::temporary_dir()?;
     let file = dir.path().join("backup");
     let written = write_to_file(&origin, cluster_id, &file)?;
@@ -170,7 +173,7 @@ fn write_to_file(
     origin: &Origin,
     cluster_id: Option<&str>,
     file: &Path,
-) -> anyhow::Result<(String, Past)> {
+) -> anyhow::Result<(String, ReplayedImage)> {
     let past = past::load(origin, None)?;
     past::print_notes(&past);
     if past.lacks_records {

@@ -3,16 +3,19 @@
 
 use std::path::Path;
 
-use kraftd_config::{Finding, Loaded, Override, Purpose, Reviewed};
+use kraftd_config::{CheckedConfig, Finding, Loaded, Override, Purpose};
 
 use super::migration;
-use crate::runtime::{self, Logins};
+use crate::runtime::{self, NodeCredentials};
 
 /// Reads the file at `path`, applies `overrides` and runs all checks.
 ///
 /// # Errors
 /// All findings, including warnings, if one of them prevents the start.
-pub(super) fn load(path: &Path, overrides: &[Override]) -> Result<(Loaded, Logins), Vec<Finding>> {
+pub(super) fn load(
+    path: &Path,
+    overrides: &[Override],
+) -> Result<(Loaded, NodeCredentials), Vec<Finding>> {
     let (reviewed, logins) = review(path, overrides);
     let loaded = reviewed.finish()?;
     let logins = logins.expect("credentials that cannot be loaded have a refusal");
@@ -20,7 +23,10 @@ pub(super) fn load(path: &Path, overrides: &[Override]) -> Result<(Loaded, Login
 }
 
 /// Runs all checks of the config. An error does not end them, so that one run reports all findings.
-pub(super) fn review(path: &Path, overrides: &[Override]) -> (Reviewed, Option<Logins>) {
+pub(super) fn review(
+    path: &Path,
+    overrides: &[Override],
+) -> (CheckedConfig, Option<NodeCredentials>) {
     let mut reviewed = kraftd_config::review(Purpose::Start, path, overrides);
     let Some(config) = &reviewed.config else {
         return (reviewed, None);

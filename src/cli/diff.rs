@@ -8,7 +8,7 @@ use kraftd_common::Failure;
 use kraftd_storage::reader::Target;
 
 use super::addresses::FetchArgs;
-use super::past::{self, At, Past};
+use super::past::{self, At, ReplayedImage};
 use super::remote::{Remote, file_source};
 use super::{path, report};
 use crate::inspection::source::origin::Origin;
@@ -88,7 +88,7 @@ pub(super) fn run(args: &DiffArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Loads the image at `from`, or the oldest image if that time is before the start of the log.
-fn load_older_state(origin: &Origin, from: Option<At>) -> Result<Past, Failure> {
+fn load_older_state(origin: &Origin, from: Option<At>) -> Result<ReplayedImage, Failure> {
     let failure = match past::load(origin, from) {
         Ok(past) => return Ok(past),
         Err(failure) => failure,
@@ -109,7 +109,7 @@ fn load_older_state(origin: &Origin, from: Option<At>) -> Result<Past, Failure> 
 }
 
 /// Prints the warnings of both images, each once.
-fn print_notes(before: &Past, after: &Past) {
+fn print_notes(before: &ReplayedImage, after: &ReplayedImage) {
     if let (Some(one), Some(other)) = (&before.cluster, &after.cluster)
         && one != other
     {

@@ -17,7 +17,7 @@ use kraftd_diagnosis::remedies::inheritance::ReportedDefaults;
 use kraftd_security::transport::wall_clock;
 
 use super::addresses::SourceArgs;
-use super::past::{self, At, Past};
+use super::past::{self, At, ReplayedImage};
 use super::progress::Progress;
 use super::remote::Remote;
 use super::{network, report};
@@ -134,7 +134,7 @@ pub(super) fn run(args: &HistoryArgs) -> anyhow::Result<ExitCode> {
 fn reported_defaults(
     remote: &Remote,
     origin: &Origin,
-    end: &Past,
+    end: &ReplayedImage,
 ) -> anyhow::Result<ReportedDefaults> {
     if let Some(brokers) = remote.brokers()? {
         let query = async |client: &Client| query_topic_defaults(brokers, client).await;

@@ -214,7 +214,7 @@ const fn to_filter(level: Level) -> LevelFilter {
 }
 
 /// The name of a module in `RUST_LOG`, in loggers and in log lines.
-fn public_target(module_path: &str) -> Cow<'_, str> {
+fn logger_name(module_path: &str) -> Cow<'_, str> {
     for (module, logger) in LOGGER_PREFIXES {
         if let Some(below) = module_path.strip_prefix(module) {
             return format!("{logger}{below}").into();
@@ -229,7 +229,7 @@ fn filter(loggers: &Loggers) -> FilterFn<impl Fn(&Metadata<'_>) -> bool + use<>>
     let levels = loggers.targets().map(|(_, level)| level);
     let most_verbose = levels.fold(loggers.root(), Level::max);
     let targets = targets(loggers);
-    FilterFn::new(move |event| targets.would_enable(&public_target(event.target()), event.level()))
+    FilterFn::new(move |event| targets.would_enable(&logger_name(event.target()), event.level()))
         .with_max_level_hint(to_filter(most_verbose))
 }
 
@@ -266,7 +266,7 @@ where
         written?;
 
         write_time(&mut writer)?;
-        let target = public_target(event.metadata().target());
+        let target = logger_name(event.metadata().target());
         let level = event.metadata().level();
         let module = short_logger_name(&target);
         // Escaped, so that names from requests cannot forge a second line.
@@ -292,7 +292,7 @@ where
         let format = tracing_subscriber::fmt::format().json().with_target(false);
         format.format_event(context, Writer::new(&mut object), event)?;
         let members = object.trim_end().strip_suffix('}').ok_or(fmt::Error)?;
-        let target = serde_json::Value::from(public_target(event.metadata().target()));
+        let target = serde_json::Value::from(logger_name(event.metadata().target()));
         writeln!(writer, r#"{members},"target":{target}}}"#)
     }
 }

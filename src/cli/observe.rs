@@ -137,7 +137,7 @@ pub(super) fn run(args: &ObserveArgs) -> anyhow::Result<ExitCode> {
         source: args.source.clone(),
         rehearse: args
             .rehearse
-            .then(|| runtime::settings_in(args.file.as_deref()))
+            .then(|| runtime::read_controller_settings(args.file.as_deref()))
             .transpose()?,
         copies_once: false,
         wants_history: true,

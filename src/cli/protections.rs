@@ -72,7 +72,7 @@ fn check_once(args: &ProtectionsArgs, remote: &Remote) -> anyhow::Result<Attempt
     };
 
     let gaps = table.missing_protections().into_iter();
-    let reasons = gaps.map(|gap| format!("{}: {}.", gap.headline(), gap.shared_state.reason));
+    let reasons = gaps.map(|gap| format!("{}: {}.", gap.headline(), gap.shared_status.reason));
     Ok(AttemptResult {
         code,
         output: text.into_bytes(),
@@ -135,13 +135,14 @@ fn protections_of_config(
         .context("the cluster id of this metadata log is unknown")?;
 
     let offset = past.provenance.offset;
-    let trial = runtime::try_file(config, logins, &past.image, offset, cluster_id);
-    let standings = network::block_on(trial)??;
-    Ok(ProtectionTable::for_one_voter(config.node_id, standings))
+    let access_test =
+        runtime::protections_for_config(config, logins, &past.image, offset, cluster_id);
+    let statuses = network::block_on(access_test)??;
+    Ok(ProtectionTable::for_one_voter(config.node_id, statuses))
 }
 
-const fn severity(force: ProtectionState) -> Option<Severity> {
-    match force {
+const fn severity(state: ProtectionState) -> Option<Severity> {
+    match state {
         ProtectionState::On => Some(Severity::Healthy),
         ProtectionState::Off => Some(Severity::Degraded),
         ProtectionState::Unknown => Some(Severity::Unknown),
@@ -158,9 +159,9 @@ fn format_table(table: &ProtectionTable, is_of_file: bool) -> String {
     for protection in Protection::ALL {
         let mut cells = vec![(None, format!("{:18}", protection.name()))];
         for (column, heading) in table.states_by_voter.values().zip(&headings) {
-            let force = column[protection as usize].force;
-            let cell = format!("{:1$}", force.name(), heading.len());
-            cells.push((severity(force), cell));
+            let state = column[protection as usize].state;
+            let cell = format!("{:1$}", state.name(), heading.len());
+            cells.push((severity(state), cell));
         }
         out.row_with_prose(&cells, protection.purpose());
     }
@@ -170,15 +171,15 @@ fn format_table(table: &ProtectionTable, is_of_file: bool) -> String {
     let missing = table.missing_protections().into_iter().zip(repeat(":"));
     let limited = table.limited_protections().into_iter().zip(repeat(", but"));
     for (gap, link) in missing.chain(limited) {
-        let state = gap.shared_state;
+        let status = gap.shared_status;
         out.row("");
-        out.prose(0, &format!("{}{link} {}.", gap.headline(), state.reason));
+        out.prose(0, &format!("{}{link} {}.", gap.headline(), status.reason));
 
-        let mut remedies = state.remedy.lines();
+        let mut remedies = status.remedy.lines();
         if remedies.any(|remedy| printed_remedies.contains(remedy)) {
             out.prose(2, "This also needs the fix above.");
         }
-        for remedy in state.remedy.lines() {
+        for remedy in status.remedy.lines() {
             if printed_remedies.insert(remedy) {
                 out.prose(2, remedy);
             }
@@ -187,7 +188,7 @@ fn format_table(table: &ProtectionTable, is_of_file: bool) -> String {
 
     let mut all = table.states_by_voter.values().flatten();
     let has_exception =
-        all.any(|state| state.force == ProtectionState::On && !state.protection.is_report());
+        all.any(|status| status.state == ProtectionState::On && !status.protection.is_report());
     let what = match table.overall_state() {
         ProtectionState::On => {
             "all default protections on. Protections shown as unused are optional"

@@ -62,7 +62,7 @@ pub(super) struct RehearseArgs {
 pub(super) fn run(args: &RehearseArgs) -> anyhow::Result<ExitCode> {
     let mut checked = Vec::new();
     let mut starts = true;
-    let settings = runtime::settings_in(args.config.as_deref())?;
+    let settings = runtime::read_controller_settings(args.config.as_deref())?;
     if let Some(file) = &args.config {
         let code = check_config::check_config(file, &[], false, args.json, &mut checked);
         starts = code.is_ok_and(|code| code == EXIT_VALID);

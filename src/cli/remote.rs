@@ -16,7 +16,7 @@ use kraftd_diagnosis::remedies::{ClientConfigFile, Connection};
 pub(super) use kraftd_storage::backup::archive::temporary_dir;
 
 use super::addresses::{FetchArgs, RemoteArgs};
-use super::past::{self, Past};
+use super::past::{self, ReplayedImage};
 use super::progress::phase;
 use super::{credentials, network, report, variables};
 use crate::inspection::clients::brokers::{self, Brokers};
@@ -416,7 +416,7 @@ fn handle_signals_once() -> anyhow::Result<()> {
 }
 
 /// Loads the newest metadata, with `wants_history` also its timeline. Prints the notes.
-pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<Past, Failure> {
+pub(super) fn load(origin: &Origin, wants_history: bool) -> Result<ReplayedImage, Failure> {
     let past = if wants_history {
         origin.load_with_timeline(&mut phase("Reading"))?
     } else {

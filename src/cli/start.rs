@@ -54,7 +54,9 @@ impl LaunchContext {
             }
         }
 
-        let unread = findings.iter().filter(|finding| finding.is_unread());
+        let unread = findings
+            .iter()
+            .filter(|finding| finding.is_unknown_config());
         let names = Vec::from_iter(unread.map(|finding| match finding.origin.as_deref() {
             Some(PropertyOrigin::Variable(name)) => name.as_str(),
             _ => finding.key.as_str(),

@@ -12,14 +12,14 @@ use serde_json::Value;
 
 use super::progress::phase;
 use crate::inspection::source::origin::Origin;
-use crate::inspection::source::past::Past;
+use crate::inspection::source::past::ReplayedImage;
 use crate::inspection::tree::iso_time;
 use crate::inspection::tree::leaf::provenance_json;
 
 /// Reads the voters and the `kraft.version` from the files of `origin`, as they were at the last
 /// offset of `past`. Fails if `past` has no records or no `metadata.version`, because no cluster
 /// that has started has such metadata.
-pub(crate) fn read_quorum(origin: &Origin, past: &Past) -> anyhow::Result<Quorum> {
+pub(crate) fn read_quorum(origin: &Origin, past: &ReplayedImage) -> anyhow::Result<Quorum> {
     let last = past.provenance.offset;
     if last < Offset::ZERO || past.image.features().metadata_version().is_none() {
         bail!(
@@ -47,7 +47,7 @@ pub(crate) fn cluster_id(found: Option<&str>, given: Option<&str>) -> anyhow::Re
 }
 
 /// Describes the position and the size of a metadata state in one line.
-pub(crate) fn summary(past: &Past) -> String {
+pub(crate) fn summary(past: &ReplayedImage) -> String {
     let image = &past.image;
     let at = past.provenance;
     format!(
@@ -62,7 +62,7 @@ pub(crate) fn summary(past: &Past) -> String {
 }
 
 /// The [`summary`] as JSON.
-pub(crate) fn summary_json(past: &Past) -> Value {
+pub(crate) fn summary_json(past: &ReplayedImage) -> Value {
     let mut summary = provenance_json(past.provenance);
     summary["brokers"] = past.image.brokers().len().into();
     summary["topics"] = past.image.topic_count().into();
@@ -71,7 +71,10 @@ pub(crate) fn summary_json(past: &Past) -> Value {
 }
 
 /// Passes the records of `past` on to `sink`, and shows the progress.
-pub(crate) fn with_progress(past: &Past, sink: RecordSink<'_>) -> impl FnMut(VersionedRecord) {
+pub(crate) fn with_progress(
+    past: &ReplayedImage,
+    sink: RecordSink<'_>,
+) -> impl FnMut(VersionedRecord) {
     let total = past.image.partition_count() as u64;
     let mut done = 0;
     let mut progress = phase("Writing");

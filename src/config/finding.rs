@@ -120,7 +120,7 @@ impl Finding {
 
     /// Whether this finding is about an unknown config, which may be meant for one that is missing.
     #[must_use]
-    pub fn is_unread(&self) -> bool {
+    pub fn is_unknown_config(&self) -> bool {
         self.kind == FindingKind::Unknown && !self.refuses()
     }
 

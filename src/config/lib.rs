@@ -96,7 +96,7 @@ pub struct Loaded {
 
 /// The result of the checks of the properties, which further checks can add to.
 #[derive(Debug)]
-pub struct Reviewed {
+pub struct CheckedConfig {
     /// The config, with defaults in place of invalid values. `None` if the file is unreadable or a
     /// broker's.
     pub config: Option<Config>,
@@ -106,7 +106,7 @@ pub struct Reviewed {
     redaction: Redaction,
 }
 
-impl Reviewed {
+impl CheckedConfig {
     fn refused(finding: Finding, origins: PropertyOrigins, redaction: Redaction) -> Self {
         Self {
             config: None,
@@ -172,11 +172,15 @@ pub fn load_for(
 
 /// Checks the properties of the file at `path`, with `overrides` over it.
 #[must_use]
-pub fn review(purpose: Purpose, path: &Path, overrides: &[Override]) -> Reviewed {
+pub fn review(purpose: Purpose, path: &Path, overrides: &[Override]) -> CheckedConfig {
     let mut source = match Source::read(Some(path), overrides) {
         Ok(source) => source,
         Err(finding) => {
-            return Reviewed::refused(finding, PropertyOrigins::default(), Redaction::default());
+            return CheckedConfig::refused(
+                finding,
+                PropertyOrigins::default(),
+                Redaction::default(),
+            );
         }
     };
     let broken_line = source.broken_line.take();
@@ -236,7 +240,11 @@ pub fn read_roles(path: &Path, overrides: &[String]) -> Result<Vec<String>, Find
     Ok(keys::split_list(roles))
 }
 
-fn review_source(purpose: Purpose, mut source: Source, environment: Environment<'_>) -> Reviewed {
+fn review_source(
+    purpose: Purpose,
+    mut source: Source,
+    environment: Environment<'_>,
+) -> CheckedConfig {
     let origins = std::mem::take(&mut source.origins);
     let redaction = std::mem::take(&mut source.redaction);
     let joined_secrets = std::mem::take(&mut source.joined_secrets);
@@ -252,7 +260,7 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
         && let Some(finding) = checks::refuse_broker_config(&values)
     {
         // Report only that this is a broker's config: further findings would distract from that.
-        return Reviewed::refused(finding, origins, redaction);
+        return CheckedConfig::refused(finding, origins, redaction);
     }
 
     let mut unused_names = values.check_names(&mut findings);
@@ -287,7 +295,7 @@ fn review_source(purpose: Purpose, mut source: Source, environment: Environment<
         exporter,
         ..assembly::build_config(&values, facts)
     };
-    Reviewed {
+    CheckedConfig {
         config: Some(config),
         findings,
         origins,

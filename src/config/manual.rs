@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use kraftd_core::keys::{self as keys, Key, Mode, Reach, Reader, Rule};
+use kraftd_core::keys::{self as keys, Key, Mode, PrefixSupport, Reader, Rule};
 use kraftd_test_support::golden::assert_golden;
 
 const SCOPES: &str = "\
@@ -61,10 +61,10 @@ const LISTS: [(Reader, &str, &str); 3] = [
 /// Where a key can be set besides the file: with a prefix, and while the node runs.
 fn scope(key: &Key) -> String {
     let reach = match key.reach() {
-        Reach::Node => None,
-        Reach::Listener => Some("listener"),
-        Reach::Mechanism => Some("listener, mechanism"),
-        Reach::MechanismOnly => Some("mechanism only"),
+        PrefixSupport::Node => None,
+        PrefixSupport::Listener => Some("listener"),
+        PrefixSupport::Mechanism => Some("listener, mechanism"),
+        PrefixSupport::MechanismOnly => Some("mechanism only"),
     };
     let mode = match (key.mode, key.reader) {
         (Mode::PerBroker, Reader::Tls) => Some("dynamic"),

@@ -1,7 +1,7 @@
 //! Checks of keys of TLS and SASL, and of all keys with the prefix of a listener: whether the value
 //! is valid, and whether it has an effect there.
 
-use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, Reach, Reader, Value};
+use kraftd_core::keys::{self as keys, Key, Kind, LISTENER_PREFIX, PrefixSupport, Reader, Value};
 use kraftd_core::types::quote;
 
 use super::finding::Severity::{Error, Unsupported, Warning};
@@ -63,7 +63,7 @@ impl ConfigChecker<'_> {
                     let rule = format!("has no effect: no listener uses {what}");
                     self.warn(key.name, &rule, SHARED_CONFIG_FIX);
                 }
-            } else if key.reach() == Reach::MechanismOnly {
+            } else if key.reach() == PrefixSupport::MechanismOnly {
                 let mut listeners = self.facts.listeners.iter();
                 let listener = listeners.find(|listener| listener.protocol.has_sasl());
                 let name = listener.map(|listener| self.name_with_mechanism(listener, key));
@@ -141,7 +141,7 @@ impl ConfigChecker<'_> {
     fn is_for_broker_listener(&self, name: &str, rest: &str, text: &str) -> bool {
         let is_prefix =
             |listener: &String| rest.starts_with(&format!("{}.", listener.to_lowercase()));
-        let is_valid = |key: &Key| key.reach() != Reach::Node && key.read(text).is_ok();
+        let is_valid = |key: &Key| key.reach() != PrefixSupport::Node && key.read(text).is_ok();
         self.listener_of(rest).is_none()
             && self.facts.protocols.keys().any(is_prefix)
             && keys::find_prefixed(name).is_some_and(is_valid)
@@ -219,15 +219,15 @@ impl ConfigChecker<'_> {
         let write_as = |rest: &str| format!("write it as {LISTENER_PREFIX}{}", quote(rest));
 
         let (rule, fix) = match (key.reach(), prefixed.mechanism) {
-            (Reach::Node, _) => (
+            (PrefixSupport::Node, _) => (
                 "has no effect with a listener prefix",
                 format!("set {} instead, or remove this config", key.name),
             ),
-            (Reach::Listener, Some(_)) => (
+            (PrefixSupport::Listener, Some(_)) => (
                 "has no effect with a mechanism prefix",
                 write_as(&format!("{}.{}", listener.name.to_lowercase(), key.name)),
             ),
-            (Reach::MechanismOnly, None) if listener.protocol.has_sasl() => (
+            (PrefixSupport::MechanismOnly, None) if listener.protocol.has_sasl() => (
                 "has no effect without a mechanism prefix",
                 format!("write it as {}", self.name_with_mechanism(listener, key)),
             ),

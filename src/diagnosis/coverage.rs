@@ -34,7 +34,7 @@ pub(super) const fn unchecked_area_name(need: Need) -> &'static str {
         Need::Leader => "quorum",
         Need::Voters | Need::OwnViews | Need::Storage | Need::VoterSettings => "controllers",
         Need::LogEnds | Need::Delays | Need::Samples => "replication",
-        Need::Settings | Need::InForce => "broker configs",
+        Need::Settings | Need::Effective => "broker configs",
         Need::Entrance => "listeners",
         Need::Certificates => "certificates",
         _ => need.title(),

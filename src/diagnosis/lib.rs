@@ -169,7 +169,7 @@
 //! | question | file | function |
 //! |---|---|---|
 //! | is a protection on at one controller? | `protections/judge.rs` | `check` |
-//! | on which topics is its access tested? | `protections/permissions.rs` | `full_trial_sample` |
+//! | on which topics is its access tested? | `protections/permissions.rs` | `full_test_sample` |
 //! | which access needs a new test? | `protections/unverified_permissions.rs` | `update` |
 //! | which ACL fixes a denial? | `protections/permissions.rs` | `remedy_for_topics` |
 //! | which protections does the quorum lack? | `protections/mod.rs` | `missing_protections` |

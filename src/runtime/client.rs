@@ -14,7 +14,7 @@ use kraftd_config::{Config, Finding, HostPort, InvalidConfig, Scope, jaas, keys}
 use kraftd_core::types::Timestamp;
 use kraftd_network::client::Outgoing;
 use kraftd_network::client::PeerSettings;
-use kraftd_security::auth::ClientLogin;
+use kraftd_security::auth::SaslCredentials;
 use kraftd_security::auth::oauth::Origin;
 use kraftd_security::transport::{Tls, oauth, wall_clock};
 
@@ -189,12 +189,12 @@ fn load_outgoing(config: &ClientConfig, findings: &mut Vec<Finding>) -> Outgoing
     outgoing
 }
 
-/// If `login` gets its tokens from an identity provider, returns the first `ClientLogin` of this
-/// process with the same SASL configs; else `login` itself. A command loads a new client for each
-/// step, and providers limit how many tokens they issue.
-fn shared_oauth_login(scope: &Scope, login: Arc<ClientLogin>) -> Arc<ClientLogin> {
+/// If `login` gets its tokens from an identity provider, returns the first `SaslCredentials` of
+/// this process with the same SASL configs; else `login` itself. A command loads a new client for
+/// each step, and providers limit how many tokens they issue.
+fn shared_oauth_login(scope: &Scope, login: Arc<SaslCredentials>) -> Arc<SaslCredentials> {
     type SaslConfigs = Vec<Option<String>>;
-    static LOGINS: Mutex<BTreeMap<SaslConfigs, Arc<ClientLogin>>> = Mutex::new(BTreeMap::new());
+    static LOGINS: Mutex<BTreeMap<SaslConfigs, Arc<SaslCredentials>>> = Mutex::new(BTreeMap::new());
 
     let origin = login.oauth().map(|tokens| &tokens.origin);
     if !matches!(origin, Some(Origin::Provider(_))) {

@@ -85,7 +85,7 @@ pub(super) fn needs_own_log(config: &Config) -> bool {
 ///
 /// # Errors
 /// The log cannot be read.
-pub(super) fn of_own_log(
+pub(super) fn local_auth_image(
     dir: &Path,
     (image, end): (&Image, Offset),
     bootstrap: &[VersionedRecord],
@@ -200,7 +200,7 @@ mod tests {
         assert!(opened.recovered.snapshots.is_empty());
         let bootstrap = &opened.bootstrap.records;
         let first = (&Image::empty(), Offset::ZERO);
-        let own_log = of_own_log(&dir.join(PARTITION_DIR), first, bootstrap).unwrap();
+        let own_log = local_auth_image(&dir.join(PARTITION_DIR), first, bootstrap).unwrap();
         PublishedState {
             local_log_image: Some(own_log),
             ..PublishedState::empty()
@@ -322,7 +322,7 @@ mod tests {
         let mut snapshot = Image::empty();
         snapshot.replay(&credential("kept"), end.prev()).unwrap();
         let partition = dir.path().join(PARTITION_DIR);
-        let known = of_own_log(&partition, (&snapshot, end), &[]).unwrap();
+        let known = local_auth_image(&partition, (&snapshot, end), &[]).unwrap();
         let names: Vec<_> = known.scram().keys().map(|(name, _)| &**name).collect();
         assert_eq!(names, ["kept", "new"]);
     }

@@ -13,12 +13,12 @@ use super::security::{self, SecurityContext};
 
 /// The certificates and credentials in the files that a controller's config names.
 #[derive(Debug)]
-pub struct Logins {
+pub struct NodeCredentials {
     pub(super) own: SecurityContext,
     pub(super) brokers: Option<Client>,
 }
 
-impl Logins {
+impl NodeCredentials {
     /// The directory for the token that protects the status page and the API; see
     /// [`super::monitor::Monitor::start`]. `None` if no token is needed, because any client can
     /// read the same data through Kafka's protocol.
@@ -34,7 +34,7 @@ impl Logins {
 ///
 /// # Errors
 /// All findings, if at least one prevents the start.
-pub fn secure(config: &Config) -> Result<(Logins, Vec<Finding>), Vec<Finding>> {
+pub fn secure(config: &Config) -> Result<(NodeCredentials, Vec<Finding>), Vec<Finding>> {
     let file = config.originals.get(BROKER_CLIENT_CONFIG);
     let loaded = file.map(|path| broker_client(path.0.trim()));
     let (brokers, mut findings) = loaded.unwrap_or_default();
@@ -42,7 +42,7 @@ pub fn secure(config: &Config) -> Result<(Logins, Vec<Finding>), Vec<Finding>> {
 
     match security::secure(config) {
         Ok((own, first)) if !findings.iter().any(Finding::refuses) => {
-            Ok((Logins { own, brokers }, [first, findings].concat()))
+            Ok((NodeCredentials { own, brokers }, [first, findings].concat()))
         }
         Ok((_, first)) | Err(first) => Err([first, findings].concat()),
     }
@@ -118,7 +118,10 @@ mod tests {
         sasl.mechanism=PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.\
         PlainLoginModule required username=\"kraftd\" password=\"hunter2\";\n";
 
-    fn load(own: &str, client: Option<&str>) -> Result<(Logins, Vec<Finding>), Vec<Finding>> {
+    fn load(
+        own: &str,
+        client: Option<&str>,
+    ) -> Result<(NodeCredentials, Vec<Finding>), Vec<Finding>> {
         let dir = tempfile::tempdir().unwrap();
         let [path, file] = ["server", "client"].map(|it| dir.path().join(it));
         let text = format!("{OWN}{BROKER_CLIENT_CONFIG}={}\n{own}\n", file.display());

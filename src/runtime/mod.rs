@@ -72,15 +72,15 @@ pub use self::client::{Client, ClientWarning};
 use self::clock::Clock;
 use self::core::{Core, CoreSender, End};
 use self::core_client::CoreClient;
-pub use self::logins::{Logins, secure};
+pub use self::logins::{NodeCredentials, secure};
 use self::message::Message;
 use self::monitor::Monitor;
 pub use self::own_facts::volume;
 use self::parts::FirstImage;
-pub use self::parts::{check_authorizer, settings_in};
+pub use self::parts::{check_authorizer, read_controller_settings};
 pub use self::poller::{PollerEvent, PollerRunner};
 use self::process::Process;
-pub use self::protections::try_file;
+pub use self::protections::protections_for_config;
 pub use self::signals::exit_on_stop;
 use self::signals::{Signals, StopRequest};
 pub use self::snapshot::load_whole as load_snapshot;
@@ -98,7 +98,7 @@ const RESPONSES_END_AFTER_SIGNAL: Duration = Duration::from_millis(8_800);
 /// Why the controller cannot start, or why it had to stop.
 pub fn run(
     config: &Config,
-    logins: Logins,
+    logins: NodeCredentials,
     file: &Path,
     recovery: RecoveryOptions,
     levels: LogLevels,
@@ -124,7 +124,7 @@ pub fn run(
 /// Everything that a start needs.
 struct Start<'a> {
     config: &'a Config,
-    logins: Logins,
+    logins: NodeCredentials,
     files: OpenFiles,
     directories: DirectoryOptions,
     recovery: RecoveryOptions,
@@ -345,7 +345,7 @@ async fn load_image(
             None => (Image::empty(), Offset::ZERO),
         };
         let own_log = needs_own_log
-            .then(|| credentials::of_own_log(&dir, (&image, end), &bootstrap))
+            .then(|| credentials::local_auth_image(&dir, (&image, end), &bootstrap))
             .transpose()?;
         Ok(FirstImage {
             image,

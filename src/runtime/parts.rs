@@ -249,7 +249,7 @@ pub(super) fn retention(config: &Config) -> RetentionRules {
 /// # Errors
 ///
 /// The file cannot be read.
-pub fn settings_in(file: Option<&Path>) -> anyhow::Result<Settings> {
+pub fn read_controller_settings(file: Option<&Path>) -> anyhow::Result<Settings> {
     if let Some(Ok(loaded)) = file.map(|file| kraftd_config::load(file, &[])) {
         return Ok(settings(&loaded.config, ""));
     }

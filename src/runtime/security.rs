@@ -11,7 +11,7 @@ use kraftd_core::image::{ConfigResource, Image};
 use kraftd_core::node::PublishedState;
 use kraftd_core::types::{NodeId, OneLine, Timestamp};
 use kraftd_network::server::security::{self, Security};
-use kraftd_security::auth::ClientLogin;
+use kraftd_security::auth::SaslCredentials;
 use kraftd_security::transport::{self, Tls, Urgency, oauth};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -66,8 +66,8 @@ pub(super) fn secure(config: &Config) -> Result<(SecurityContext, Vec<Finding>),
 
 /// Loads the SASL credentials of a process without listeners. Warnings are dropped: they concern
 /// only the server side of its JAAS entry.
-pub(super) fn client_login(scope: &Scope) -> Result<Arc<ClientLogin>, Vec<Finding>> {
-    let (login, _) = ClientLogin::new(scope)?;
+pub(super) fn client_login(scope: &Scope) -> Result<Arc<SaslCredentials>, Vec<Finding>> {
+    let (login, _) = SaslCredentials::new(scope)?;
     let scope = scope.for_mechanism(login.mechanism());
     let tokens = login.oauth().into_iter();
     let findings = Vec::from_iter(tokens.flat_map(|tokens| oauth::load_token(&scope, tokens)));

@@ -26,7 +26,7 @@ pub(super) use self::proof::{now, sleep};
 pub(super) use self::session::BrokerSession;
 pub(super) use self::watch::Extent;
 use super::addresses::SourceArgs;
-use super::past::Past;
+use super::past::ReplayedImage;
 use super::path::volume_of_log_directory;
 use super::remote::{self, Remote};
 use super::report;
@@ -269,7 +269,7 @@ impl<'a> Collector<'a> {
     fn observation_from_log(
         &mut self,
         mut facts: ClusterFacts,
-        past: Past,
+        past: ReplayedImage,
     ) -> Result<Observation, Failure> {
         facts.source.lacks_records = past.lacks_records;
         facts.source.unknown_feature_level = past.unknown_level;

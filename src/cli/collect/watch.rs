@@ -47,11 +47,11 @@ pub(super) struct WatchResult {
 impl WatchResult {
     /// Adds the results to `facts`, except for brokers that have stopped or restarted meanwhile.
     pub(super) fn add_to(self, facts: &mut ClusterFacts, image: &Image) {
-        let current = self.diagnoses.iter().filter(|(epoch, diagnosis)| {
-            let broker = image.broker(diagnosis.broker);
+        let current = self.diagnoses.iter().filter(|(epoch, sick_broker)| {
+            let broker = image.broker(sick_broker.broker);
             broker.is_some_and(|broker| broker.is_active() && broker.epoch == *epoch)
         });
-        let notes = current.map(|(_, diagnosis)| diagnosis.note());
+        let notes = current.map(|(_, sick_broker)| sick_broker.note());
         facts.quorum.broker_notes.extend(notes);
 
         facts.merge_current_measurements(self.measured, image);
@@ -228,8 +228,11 @@ async fn poll_brokers(mut runner: PollerRunner, seen: &Observation) -> WatchResu
                 sampling_failure = round.failure.take().or(sampling_failure);
 
                 // More rounds cannot change the verdict once a broker is hung or unreachable.
-                let is_grave = round.diagnoses.iter().any(|sick| sick.illness.is_grave());
-                if is_grave || !round.has_suspicion || start.elapsed() > WATCH_MAX {
+                let needs_failover = round
+                    .diagnoses
+                    .iter()
+                    .any(|sick| sick.sick_reason.needs_failover());
+                if needs_failover || !round.has_suspicion || start.elapsed() > WATCH_MAX {
                     runner.poller.set_sampling(false);
                     round.failure = sampling_failure.take();
                     watched.sampling = round.suspected_brokers(true);

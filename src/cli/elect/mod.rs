@@ -22,7 +22,7 @@ use kraftd_network::client::peer::{Changes, Connection};
 use self::restore_file::RestoreFile;
 use super::addresses::FetchArgs;
 use super::network::with_client;
-use super::past::Past;
+use super::past::ReplayedImage;
 use super::remote::{self, Remote};
 use super::terminal::Text;
 use super::{path, report, timeout};
@@ -173,7 +173,7 @@ pub(super) fn run(args: &ElectArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Loads the metadata from the active controller, because that of a broker can be outdated.
-fn load_active_metadata(remote: &Remote, wants_history: bool) -> anyhow::Result<Past> {
+fn load_active_metadata(remote: &Remote, wants_history: bool) -> anyhow::Result<ReplayedImage> {
     let past = remote::load(&remote.open(None, wants_history)?, wants_history)?;
     if past.lacks_records {
         bail!(
@@ -187,7 +187,7 @@ fn load_active_metadata(remote: &Remote, wants_history: bool) -> anyhow::Result<
 fn plan_elections(
     args: &ElectArgs,
     remote: &Remote,
-    past: &Past,
+    past: &ReplayedImage,
     cluster_id: &str,
     facts: &ClusterFacts,
 ) -> Result<Vec<PartitionElection>, Failure> {

@@ -28,7 +28,7 @@ use super::running::{NewQuorum, RunningNodeSearch};
 use super::{drill, ports};
 use crate::cli::{past, path, report, timeout, verified};
 use crate::inspection::source::origin::Origin;
-use crate::inspection::source::past::Past;
+use crate::inspection::source::past::ReplayedImage;
 use crate::runtime::check_authorizer;
 
 /// Arguments of `apply`.
@@ -64,7 +64,7 @@ struct TargetNode<'a> {
     /// The `meta.properties` in that directory, or `None` if the directory is not formatted.
     meta_properties: Option<MetaProperties>,
     /// The metadata in the node's current log, or `None` if that log is missing or unreadable.
-    current_metadata: Option<Past>,
+    current_metadata: Option<ReplayedImage>,
 }
 
 pub(in crate::cli) fn run(args: &ApplyArgs) -> anyhow::Result<ExitCode> {
@@ -344,7 +344,7 @@ impl<'a> TargetNode<'a> {
     /// it as a registered controller. The node may then have been started with its old
     /// `server.properties`, and have led a separate quorum on that log.
     fn has_log_from(&self, folder: &NodeFolder<'_>) -> bool {
-        let may_have_forked = |past: &Past| {
+        let may_have_forked = |past: &ReplayedImage| {
             let was_controller = past.image.controllers().contains_key(&self.id);
             was_controller && folder.quorum.is_static() && !self.config.is_controller()
         };

@@ -14,16 +14,16 @@ use super::drill;
 use crate::cli::{past, verified};
 use crate::inspection::history::change::Change;
 use crate::inspection::history::diff::Changes;
-use crate::inspection::source::past::Past;
+use crate::inspection::source::past::ReplayedImage;
 
 /// The plan of a recovery or a move. It is complete before anything is written.
 pub(crate) struct NewQuorumPlan {
     pub(crate) cluster_id: String,
     /// The metadata that the new quorum starts with.
-    pub(crate) kept_metadata: Past,
+    pub(crate) kept_metadata: ReplayedImage,
     /// The path and the metadata of the newest copy in `--compare`. With `--from`, the source
     /// counts as such a copy.
-    pub(crate) newest_compared_copy: Option<(PathBuf, Past)>,
+    pub(crate) newest_compared_copy: Option<(PathBuf, ReplayedImage)>,
     /// The node whose log directory is the source. `None` if the metadata comes from a backup or a
     /// checkpoint.
     pub(crate) source_node: Option<NodeId>,
@@ -43,12 +43,12 @@ pub(crate) struct NewQuorumPlan {
 
 /// The key by which copies of the log are ranked, as in Raft: by their last epoch, then by their
 /// last offset.
-pub(crate) fn recency(copy: &Past) -> impl Ord + use<> {
+pub(crate) fn recency(copy: &ReplayedImage) -> impl Ord + use<> {
     (copy.provenance.epoch, copy.provenance.offset)
 }
 
 /// The offset and the epoch of the last record in a copy of the metadata.
-pub(crate) const fn last_record_position(copy: &Past) -> OffsetAndEpoch {
+pub(crate) const fn last_record_position(copy: &ReplayedImage) -> OffsetAndEpoch {
     OffsetAndEpoch {
         offset: copy.provenance.offset,
         epoch: copy.provenance.epoch,

@@ -18,7 +18,7 @@ use kraftd_storage::directory::random_id;
 use kraftd_storage::formats::meta_properties::META_PROPERTIES_FILE;
 use kraftd_storage::listing::PARTITION_DIR;
 
-use crate::inspection::source::past::Past;
+use crate::inspection::source::past::ReplayedImage;
 
 /// The advice for an operator who may only want to test a backup, and must not stop the cluster.
 pub(super) const DRILL_ADVICE: &str = "To only test a backup, leave the cluster running, and use \
@@ -70,7 +70,7 @@ pub(super) fn without_addresses(mut record: VersionedRecord) -> Option<Versioned
 /// Refuses a drill as the source of a real quorum.
 pub(super) fn check_not_drill(
     name: &Path,
-    metadata: &Past,
+    metadata: &ReplayedImage,
     cluster_id: &str,
 ) -> anyhow::Result<()> {
     // A checkpoint that was copied out of its directory has no cluster id. But only in a drill do

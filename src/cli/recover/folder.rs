@@ -18,7 +18,7 @@ use super::content::{counts_as_loss, last_record_position};
 use crate::cli::{past, verified};
 use crate::inspection::history::change::Change;
 use crate::inspection::source::origin::Origin;
-use crate::inspection::source::past::{At, Past, Target};
+use crate::inspection::source::past::{At, ReplayedImage, Target};
 use crate::inspection::tree::iso_time;
 
 /// The name of the node's new config file in its folder.
@@ -32,7 +32,7 @@ pub(super) struct NodeFolder<'a> {
     /// Identifies the run of `move` or `recover` that has written the folder.
     pub(super) log_origin: LogOrigin,
     /// The metadata in the folder's log.
-    pub(super) metadata: Past,
+    pub(super) metadata: ReplayedImage,
     pub(super) quorum: Quorum,
     /// The node's new `server.properties`, which only `move --config` writes.
     pub(super) config: Option<NodeFile>,
@@ -91,7 +91,11 @@ impl<'a> NodeFolder<'a> {
     /// Describes the metadata that the node's current log in `dir` has and this folder lacks, if
     /// any. A topic that the folder lacks always counts, even if the folder's log seems newer:
     /// offsets and epochs do not show which of two conflicting logs is newer.
-    pub(super) fn describe_missing(&self, dir: &Path, current_metadata: &Past) -> Option<String> {
+    pub(super) fn describe_missing(
+        &self,
+        dir: &Path,
+        current_metadata: &ReplayedImage,
+    ) -> Option<String> {
         let mut missing_topics = Vec::from_iter(current_metadata.image.topics());
         missing_topics.retain(|topic| self.metadata.image.topic_by_id(topic.id()).is_none());
         let example_names = Vec::from_iter(missing_topics.iter().take(5).map(|topic| topic.name()));
@@ -114,7 +118,7 @@ impl<'a> NodeFolder<'a> {
 
     /// Whether this folder lacks changes of the log in `dir`. Records without an effect, such as
     /// no-ops, do not count.
-    fn is_behind(&self, dir: &Path, current_metadata: &Past) -> bool {
+    fn is_behind(&self, dir: &Path, current_metadata: &ReplayedImage) -> bool {
         let rank = |end: OffsetAndEpoch| (end.epoch, end.offset);
         let source_end = self.log_origin.source_position;
 
@@ -134,14 +138,14 @@ impl<'a> NodeFolder<'a> {
 
 /// Whether the log still ends where the run of `move` or `recover` has left it, which means that no
 /// node has appended to it.
-pub(super) fn is_log_untouched(metadata: &Past, run: LogOrigin) -> bool {
+pub(super) fn is_log_untouched(metadata: &ReplayedImage, run: LogOrigin) -> bool {
     metadata.provenance.offset.next() == run.initial_snapshot_id.offset
 }
 
 /// Whether the quorum that `run` created has been idle: no broker has registered with it, and no
 /// administrator has changed anything. Changes of brokers and partitions are ignored, because even
 /// an idle quorum fences the absent brokers.
-fn is_idle(dir: &Path, current_metadata: &Past, run: LogOrigin) -> bool {
+fn is_idle(dir: &Path, current_metadata: &ReplayedImage, run: LogOrigin) -> bool {
     let mut brokers = current_metadata.image.brokers().values();
     let initial_position = OffsetAndEpoch {
         offset: run.initial_snapshot_id.offset.prev(),
@@ -159,7 +163,7 @@ fn is_idle(dir: &Path, current_metadata: &Past, run: LogOrigin) -> bool {
 fn has_changed(
     dir: &Path,
     baseline: OffsetAndEpoch,
-    current_metadata: &Past,
+    current_metadata: &ReplayedImage,
     is_relevant: impl Fn(&Change) -> bool,
 ) -> bool {
     let load_target = Some(At(Target::Offset(baseline.offset)));

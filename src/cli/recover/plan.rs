@@ -18,7 +18,7 @@ use kraftd_storage::named::NamedPath;
 use super::content::{NewQuorumPlan, recency};
 use super::drill;
 use super::voters::VoterArgs;
-use crate::cli::past::{self, Past};
+use crate::cli::past::{self, ReplayedImage};
 use crate::cli::{report, verified};
 use crate::inspection::source::origin::Origin;
 use crate::inspection::tree::iso_time;
@@ -134,7 +134,7 @@ fn new_identity(
     request: &RecoveryRequest<'_>,
     cluster_id: &str,
     old_quorum: &Quorum,
-    metadata: &Past,
+    metadata: &ReplayedImage,
 ) -> anyhow::Result<(String, Quorum)> {
     if request.is_drill {
         let quorum = drill::quorum(request.voters.drill_voter()?, old_quorum, &metadata.image);
@@ -148,7 +148,7 @@ fn new_identity(
     Ok((cluster_id.to_owned(), quorum))
 }
 
-fn is_complete(copy: &Past) -> bool {
+fn is_complete(copy: &ReplayedImage) -> bool {
     !copy.lacks_records && copy.provenance.offset.0 >= 0
 }
 
@@ -157,7 +157,7 @@ fn is_complete(copy: &Past) -> bool {
 fn read_newest_copy(
     paths: &[PathBuf],
     cluster_id: &str,
-) -> anyhow::Result<Option<(PathBuf, Past)>> {
+) -> anyhow::Result<Option<(PathBuf, ReplayedImage)>> {
     let mut newest = None;
     for path in paths {
         let metadata = past::load(&Origin::Files(path.clone()), None)?;
@@ -181,7 +181,7 @@ fn read_newest_copy(
     Ok(newest)
 }
 
-fn check_cluster(path: &Path, metadata: &Past, cluster_id: &str) -> anyhow::Result<()> {
+fn check_cluster(path: &Path, metadata: &ReplayedImage, cluster_id: &str) -> anyhow::Result<()> {
     if let Some(other_id) = &metadata.cluster
         && other_id != cluster_id
     {

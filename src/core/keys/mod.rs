@@ -24,7 +24,7 @@ pub use controller::{
     SHUTDOWN_GUARD, SICK_ACTION, SICK_BROKERS, TRUSTED_DISKS,
 };
 pub use resources::{CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS};
-pub use row::{Harm, Key, Kind, Minimum, Mode, Reach, Reader, Rule};
+pub use row::{Harm, Key, Kind, Minimum, Mode, PrefixSupport, Reader, Rule};
 pub use value::{Value, ValueError, split_list, trim};
 
 /// Resource type TOPIC.

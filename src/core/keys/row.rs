@@ -305,7 +305,7 @@ impl Key {
 
     /// With which prefixes the key has an effect.
     #[must_use]
-    pub fn reach(&self) -> Reach {
+    pub fn reach(&self) -> PrefixSupport {
         const MECHANISM: [&str; 5] = [
             "connections.max.reauth.ms",
             "sasl.login.connect.",
@@ -319,25 +319,29 @@ impl Key {
             "sasl.jaas.config"
             | "sasl.login.callback.handler.class"
             | "sasl.login.class"
-            | "sasl.server.callback.handler.class" => Reach::MechanismOnly,
+            | "sasl.server.callback.handler.class" => PrefixSupport::MechanismOnly,
             "sasl.mechanism.controller.protocol" | "sasl.mechanism.inter.broker.protocol" => {
-                Reach::Node
+                PrefixSupport::Node
             }
             "max.connection.creation.rate"
             | "max.connections"
             | "num.network.threads"
-            | "principal.builder.class" => Reach::Listener,
-            name if MECHANISM.iter().any(|start| name.starts_with(start)) => Reach::Mechanism,
-            name if name.starts_with("sasl.") || name.starts_with("ssl.") => Reach::Listener,
-            _ if matches!(self.reader, Reader::Tls | Reader::Sasl) => Reach::Listener,
-            _ => Reach::Node,
+            | "principal.builder.class" => PrefixSupport::Listener,
+            name if MECHANISM.iter().any(|start| name.starts_with(start)) => {
+                PrefixSupport::Mechanism
+            }
+            name if name.starts_with("sasl.") || name.starts_with("ssl.") => {
+                PrefixSupport::Listener
+            }
+            _ if matches!(self.reader, Reader::Tls | Reader::Sasl) => PrefixSupport::Listener,
+            _ => PrefixSupport::Node,
         }
     }
 }
 
 /// With which prefixes a key has an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
+pub enum PrefixSupport {
     /// Only without a prefix.
     Node,
     /// Without a prefix, or as `listener.name.LISTENER.KEY`.

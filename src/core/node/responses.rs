@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::interface::PeerAnswer;
 use crate::disk;
 use crate::raft::{CallFault, FetchResponse, FetchedBatch, PeerResponse, Response};
-use crate::records::batch::{Batch, HEADER_BYTES, Peek, peek};
+use crate::records::batch::{Batch, HEADER_BYTES, PeekResult, peek};
 use crate::types::Epoch;
 
 /// Checks the response of another controller, and splits fetched records into batches.
@@ -81,7 +81,7 @@ fn next_batch(
     previous: Option<&FetchedBatch>,
     leader_epoch: Epoch,
 ) -> Result<Option<FetchedBatch>, String> {
-    if let Peek::Partial { bytes_needed } = peek(records) {
+    if let PeekResult::Partial { bytes_needed } = peek(records) {
         // A leader sends at least one whole batch, however large.
         return match previous {
             None if !records.is_empty() => Err(format!(

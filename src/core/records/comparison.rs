@@ -16,7 +16,7 @@ const VERSION: u64 = 1;
 
 /// What a comparison has shown of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ComparisonOutcome {
+pub enum ReplicaResult {
     /// The replica has answered, and has shown no more than the leader has.
     Answered,
     /// The replica's log is longer or newer than the leader's, but has no proof.
@@ -31,7 +31,7 @@ pub enum ComparisonOutcome {
     Skipped,
 }
 
-impl ComparisonOutcome {
+impl ReplicaResult {
     const ALL: [Self; 6] = [
         Self::Answered,
         Self::Unproven,
@@ -92,7 +92,7 @@ pub struct Compared {
     pub broker: i32,
     /// The end of the replica's log, if the broker has reported it.
     pub end: Option<i64>,
-    pub standing: ComparisonOutcome,
+    pub result: ReplicaResult,
     /// The check that has kept the replica from leading, if one has.
     pub veto: Option<Veto>,
 }
@@ -102,7 +102,7 @@ impl Compared {
         if self.veto == Some(Veto::Denied) {
             Some(Doubt::Denied)
         } else {
-            self.standing.doubt()
+            self.result.doubt()
         }
     }
 }
@@ -125,12 +125,12 @@ impl Comparison {
     pub fn of(record: &Record) -> Option<Self> {
         let fields = tagged::read(record, tagged::COMPARISON, VERSION)?;
         let replicas = fields["replicas"].as_array()?.iter().map(|replica| {
-            let mut standings = ComparisonOutcome::ALL.into_iter();
+            let mut results = ReplicaResult::ALL.into_iter();
             let mut vetoes = Veto::ALL.into_iter();
             Some(Compared {
                 broker: small(&replica["broker"])?,
                 end: nullable(replica.get("endOffset")?, Value::as_i64)?,
-                standing: standings.find(|known| replica["result"] == known.name())?,
+                result: results.find(|known| replica["result"] == known.name())?,
                 veto: vetoes.find(|known| replica["veto"] == known.name()),
             })
         });
@@ -177,7 +177,7 @@ impl Comparison {
     #[must_use]
     pub fn json(&self) -> Value {
         let replicas = self.replicas.iter().map(|replica| {
-            let result = replica.standing.name();
+            let result = replica.result.name();
             let mut fields =
                 json!({"broker": replica.broker, "endOffset": replica.end, "result": result});
             if let Some(veto) = replica.veto {
@@ -199,26 +199,26 @@ impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let clauses = self.replicas.iter().map(|replica| {
             let is_leader = replica.broker == self.leader;
-            let what = match (replica.end, replica.standing) {
+            let what = match (replica.end, replica.result) {
                 (Some(end), _) if is_leader => {
                     format!("was elected with its log end at {end}")
                 }
-                (None, ComparisonOutcome::Skipped) if is_leader => "was elected".into(),
-                (None, ComparisonOutcome::Skipped) => "was not compared".into(),
+                (None, ReplicaResult::Skipped) if is_leader => "was elected".into(),
+                (None, ReplicaResult::Skipped) => "was not compared".into(),
                 (None, _) if is_leader => "was elected without having responded".into(),
-                (None, ComparisonOutcome::Down) => "was down or still starting".into(),
+                (None, ReplicaResult::Down) => "was down or still starting".into(),
                 (None, _) if replica.veto == Some(Veto::Denied) => "was not compared".into(),
                 (None, _) => "did not respond".into(),
                 (Some(end), _) if let Some(veto) = replica.veto => {
                     format!("ended at {end} but {}", describe_veto(veto))
                 }
-                (Some(end), ComparisonOutcome::Unproven) => {
+                (Some(end), ReplicaResult::Unproven) => {
                     format!("ended at {end} but was not proven more complete")
                 }
-                (Some(end), ComparisonOutcome::Unfinished) => {
+                (Some(end), ReplicaResult::Unfinished) => {
                     format!("ended at {end} but was not fully compared")
                 }
-                (Some(end), ComparisonOutcome::Down) => format!("ended at {end} and then stopped"),
+                (Some(end), ReplicaResult::Down) => format!("ended at {end} and then stopped"),
                 (Some(end), _) => format!("ended at {end}"),
             };
             format!("broker {} {what}", replica.broker)
@@ -239,16 +239,16 @@ const fn describe_veto(veto: Veto) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::ComparisonOutcome::*;
+    use super::ReplicaResult::*;
     use super::*;
 
     /// Broker 1 leads partition 0. The standings are those of the brokers from 1 on.
-    fn sample(standings: &[ComparisonOutcome]) -> Comparison {
-        let replicas = (1..).zip(standings).map(|(broker, &standing)| Compared {
+    fn sample(results: &[ReplicaResult]) -> Comparison {
+        let replicas = (1..).zip(results).map(|(broker, &result)| Compared {
             broker,
-            end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
-            standing,
-            veto: (standing == Unfinished && broker == 3).then_some(Veto::Denied),
+            end: (!matches!(result, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
+            result,
+            veto: (result == Unfinished && broker == 3).then_some(Veto::Denied),
         });
         Comparison {
             topic_id: Uuid::from_u128(7),
@@ -259,8 +259,8 @@ mod tests {
     }
 
     #[test]
-    fn gravest_standing_gives_the_doubt() {
-        for (standings, doubt) in [
+    fn worst_result_gives_the_doubt() {
+        for (results, doubt) in [
             ([Answered, Answered, Answered], None),
             ([Answered, Silent, Unproven], Some(Doubt::NoProof)),
             ([Answered, Unfinished, Down], Some(Doubt::NoAnswer)),
@@ -268,14 +268,14 @@ mod tests {
             ([Silent, Skipped, Down], Some(Doubt::NoAnswer)),
             ([Skipped, Down, Down], Some(Doubt::Down)),
         ] {
-            assert_eq!(sample(&standings).doubt(), doubt, "{standings:?}");
+            assert_eq!(sample(&results).doubt(), doubt, "{results:?}");
         }
     }
 
     #[test]
     fn field_is_read_completely_or_not_at_all() {
         let (comparison, rescue) = (
-            sample(&ComparisonOutcome::ALL),
+            sample(&ReplicaResult::ALL),
             super::super::rescue::tests::sample(),
         );
         let record = comparison.record(Some(&rescue));

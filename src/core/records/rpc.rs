@@ -130,7 +130,7 @@ message! {
         /// The name of the protection.
         name: String, 0+;
         /// The state of the protection: 0 off, 1 unknown, 2 on, 3 unused.
-        force: i8, 0+;
+        state: i8, 0+;
         /// Why the protection is not on.
         reason: String, 0+;
         /// What turns the protection on.

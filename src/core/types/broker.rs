@@ -29,7 +29,7 @@ pub enum Note {
     },
     /// The broker is sick; see [`SickBroker`].
     Sick {
-        illness: SickReason,
+        sick_reason: SickReason,
         peers: Vec<NodeId>,
     },
 }
@@ -72,7 +72,7 @@ impl fmt::Display for Note {
                 numbers,
                 ..
             } => write!(f, "{topic}-{index}: {numbers}"),
-            Self::Sick { illness, .. } => f.write_str(illness.name()),
+            Self::Sick { sick_reason, .. } => f.write_str(sick_reason.name()),
         }
     }
 }
@@ -177,7 +177,7 @@ impl SickReason {
     ];
 
     /// Whether the partitions that the broker leads need another leader.
-    pub const fn is_grave(self) -> bool {
+    pub const fn needs_failover(self) -> bool {
         matches!(self, Self::Hung | Self::Unreachable)
     }
 
@@ -195,7 +195,7 @@ impl SickReason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SickBroker {
     pub broker: NodeId,
-    pub illness: SickReason,
+    pub sick_reason: SickReason,
     /// The stalled followers of an unreachable broker; otherwise the leaders behind which the
     /// broker stalls.
     pub peers: Vec<NodeId>,
@@ -210,19 +210,19 @@ impl SickBroker {
         BrokerNote {
             broker: self.broker,
             note: Note::Sick {
-                illness: self.illness,
+                sick_reason: self.sick_reason,
                 peers,
             },
         }
     }
 
     pub fn of_note(noted: &BrokerNote) -> Option<Self> {
-        let Note::Sick { illness, peers } = &noted.note else {
+        let Note::Sick { sick_reason, peers } = &noted.note else {
             return None;
         };
         Some(Self {
             broker: noted.broker,
-            illness: *illness,
+            sick_reason: *sick_reason,
             peers: peers.clone(),
         })
     }

@@ -46,12 +46,12 @@ impl Veto {
 }
 
 /// Why a check has not passed.
-enum Unpassed {
+enum CheckFailure {
     Vetoed(Veto),
     Open(Open),
 }
 
-impl Unpassed {
+impl CheckFailure {
     const fn ask_rival(question: Question) -> Self {
         Self::Open(Open {
             rival: Some(question),
@@ -74,17 +74,17 @@ impl Unpassed {
 pub fn find_veto(rival: &LogEnd, choice: &LogEnd) -> Result<Option<Veto>, Open> {
     match check(rival, choice) {
         Ok(()) => Ok(None),
-        Err(Unpassed::Vetoed(veto)) => Ok(Some(veto)),
-        Err(Unpassed::Open(open)) => Err(open),
+        Err(CheckFailure::Vetoed(veto)) => Ok(Some(veto)),
+        Err(CheckFailure::Open(open)) => Err(open),
     }
 }
 
-fn check(rival: &LogEnd, choice: &LogEnd) -> Result<(), Unpassed> {
+fn check(rival: &LogEnd, choice: &LogEnd) -> Result<(), CheckFailure> {
     if !choice.has_records() {
         return Ok(());
     }
     let shared_end = Pair::new(rival, choice).and_then(|pair| pair.shared_end());
-    let Some(shared_end) = shared_end.map_err(Unpassed::Open)? else {
+    let Some(shared_end) = shared_end.map_err(CheckFailure::Open)? else {
         // No epoch is common to both logs, so the rival claims none of the choice's messages.
         return Ok(());
     };
@@ -97,14 +97,14 @@ fn check(rival: &LogEnd, choice: &LogEnd) -> Result<(), Unpassed> {
 }
 
 /// Replicas store the same bytes for the same messages. `rival` claims all offsets of `choice`.
-fn check_sizes(rival: &LogEnd, choice: &LogEnd) -> Result<(), Unpassed> {
+fn check_sizes(rival: &LogEnd, choice: &LogEnd) -> Result<(), CheckFailure> {
     if rival.start > 0 || choice.start > 0 {
         return Ok(());
     }
 
     let (Some(rival_size), Some(choice_size)) = (rival.size(), choice.size()) else {
         let question = |log: &LogEnd| log.size().is_none().then_some(Question::Size);
-        return Err(Unpassed::Open(Open {
+        return Err(CheckFailure::Open(Open {
             rival: question(rival),
             choice: question(choice),
         }));
@@ -119,11 +119,15 @@ fn check_sizes(rival: &LogEnd, choice: &LogEnd) -> Result<(), Unpassed> {
             (rival_bytes < choice_bytes || has_offsets_without_bytes).then_some(Veto::Hole)
         }
     };
-    veto.map_or(Ok(()), |veto| Err(Unpassed::Vetoed(veto)))
+    veto.map_or(Ok(()), |veto| Err(CheckFailure::Vetoed(veto)))
 }
 
 /// Checks that `rival` has the last message that `choice` has below `shared_end`.
-fn check_last_message(rival: &LogEnd, choice: &LogEnd, shared_end: i64) -> Result<(), Unpassed> {
+fn check_last_message(
+    rival: &LogEnd,
+    choice: &LogEnd,
+    shared_end: i64,
+) -> Result<(), CheckFailure> {
     // The proof decides about messages that a replica has deleted on purpose.
     let shared_start = rival.start.max(choice.start);
     if shared_end <= shared_start {
@@ -147,26 +151,26 @@ fn check_last_message(rival: &LogEnd, choice: &LogEnd, shared_end: i64) -> Resul
     if has_message(rival, last_shared_offset, last.epoch)? {
         Ok(())
     } else {
-        Err(Unpassed::Vetoed(Veto::Hole))
+        Err(CheckFailure::Vetoed(Veto::Hole))
     }
 }
 
 /// Whether `rival` has the message that the leader of `epoch` has written at `offset`.
-fn has_message(rival: &LogEnd, offset: i64, epoch: i32) -> Result<bool, Unpassed> {
+fn has_message(rival: &LogEnd, offset: i64, epoch: i32) -> Result<bool, CheckFailure> {
     match rival.batch_from(offset) {
-        None => Err(Unpassed::ask_rival(Question::Batch(offset))),
+        None => Err(CheckFailure::ask_rival(Question::Batch(offset))),
         // For an offset in a gap, a broker returns the next batch.
         Some(FoundBatch::Stored(batch)) => Ok(batch.base_offset <= offset && batch.epoch == epoch),
         Some(FoundBatch::NoBatch) => Ok(false),
         // All replicas share the remote storage, so a hole on this disk cannot be there.
         Some(FoundBatch::InRemoteStorage) => Ok(true),
-        Some(FoundBatch::Failed) => Err(Unpassed::Vetoed(Veto::Failed)),
+        Some(FoundBatch::Failed) => Err(CheckFailure::Vetoed(Veto::Failed)),
     }
 }
 
 /// The last batch on the disk of `choice` that has an offset in `start..end`. A broker only reads
 /// forwards, so this bisects.
-fn last_batch(choice: &LogEnd, start: i64, end: i64) -> Result<Option<BatchSpan>, Unpassed> {
+fn last_batch(choice: &LogEnd, start: i64, end: i64) -> Result<Option<BatchSpan>, CheckFailure> {
     let mut last = None;
     let mut unknown = start..end;
     // Without a gap at the end, the first question finds the batch.
@@ -174,14 +178,14 @@ fn last_batch(choice: &LogEnd, start: i64, end: i64) -> Result<Option<BatchSpan>
 
     while !unknown.is_empty() {
         match choice.batch_from(offset) {
-            None => return Err(Unpassed::ask_choice(Question::Batch(offset))),
+            None => return Err(CheckFailure::ask_choice(Question::Batch(offset))),
             Some(FoundBatch::Stored(batch)) if batch.base_offset < end => {
                 last = Some(batch);
                 unknown.start = batch.last_offset.max(offset).saturating_add(1);
             }
             Some(FoundBatch::Stored(_) | FoundBatch::NoBatch) => unknown.end = offset,
             Some(FoundBatch::InRemoteStorage) => unknown.start = offset + 1,
-            Some(FoundBatch::Failed) => return Err(Unpassed::Vetoed(Veto::Failed)),
+            Some(FoundBatch::Failed) => return Err(CheckFailure::Vetoed(Veto::Failed)),
         }
         offset = unknown.start.midpoint(unknown.end);
     }

@@ -93,7 +93,7 @@ impl ProtectionState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProtectionStatus {
     pub protection: Protection,
-    pub force: ProtectionState,
+    pub state: ProtectionState,
     /// Why the protection is not on, as a clause. If it is on, this is its limit or empty.
     pub reason: String,
     /// What turns the protection on, in whole sentences; may be empty.
@@ -103,12 +103,12 @@ pub struct ProtectionStatus {
 impl ProtectionStatus {
     /// Whether both have the same cause, for any protections.
     pub fn is_alike(&self, other: &Self) -> bool {
-        (self.force, &self.reason, &self.remedy) == (other.force, &other.reason, &other.remedy)
+        (self.state, &self.reason, &self.remedy) == (other.state, &other.reason, &other.remedy)
     }
 }
 
 /// A hash of the metadata that decides an access: the ACLs of a topic, or those of the cluster with
-/// the login's credentials. A trial is evidence only while that metadata stays the same.
+/// the login's credentials. An access test is evidence only while that metadata stays the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Terms(pub u64);
 
@@ -123,8 +123,8 @@ pub struct Sample {
     pub is_cluster_unlisted: bool,
     /// The name of an unlisted topic, which need not exist.
     pub probe: Option<&'static str>,
-    /// The resources of the checks to try. `None` in a short trial, which leaves the permissions of
-    /// the checks as they were.
+    /// The resources of the checks to try. `None` in a short access test, which leaves the
+    /// permissions of the checks as they were.
     pub check_resources: Option<CheckResources>,
     /// The last offset of the metadata with these ACLs.
     pub offset: Offset,
@@ -141,7 +141,7 @@ pub struct CheckResources {
 
 /// What a controller has found by trying one broker. `None` was not tried, or got no answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Trial {
+pub struct AccessTest {
     /// Whether any of the broker's listeners accepts a connection.
     pub has_open_port: Option<bool>,
     pub obstacle: Option<Obstacle>,
@@ -149,7 +149,7 @@ pub struct Trial {
     pub lacks_topic: bool,
     /// Whether a Fetch has succeeded.
     pub has_read: Option<bool>,
-    /// The broker has allowed the access on these terms, in this trial or an earlier one.
+    /// The broker has allowed the access on these terms, in this access test or an earlier one.
     pub passed: BTreeSet<Terms>,
     /// The broker had applied the ACLs, and has answered for each partition.
     pub is_complete: bool,
@@ -177,7 +177,7 @@ pub enum Obstacle {
     NoRead(Vec<String>),
 }
 
-impl Trial {
+impl AccessTest {
     pub fn denied_topics(&self) -> &[String] {
         match &self.obstacle {
             Some(Obstacle::NoDescribe(topics) | Obstacle::NoRead(topics)) => topics,

@@ -75,7 +75,7 @@ fn only_guesses_cause(subject: &Subject<'_>, finding: &Finding) -> bool {
             .quorum()
             .diagnoses()
             .get(id)
-            .is_some_and(|diagnosis| !diagnosis.illness.is_grave())
+            .is_some_and(|sick_broker| !sick_broker.sick_reason.needs_failover())
     };
     finding.check.has_trait(CheckTrait::Guess)
         || (finding.check == Check::BrokerSick && finding.brokers.iter().all(has_vague_diagnosis))

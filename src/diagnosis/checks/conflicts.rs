@@ -131,8 +131,8 @@ fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
     let replicates_nothing = |id: &NodeId| {
         let progress = subject.facts.progress(image, *id, false);
         let is_stuck = progress.is_some_and(|progress| progress.is_stuck && progress.lag > 0);
-        let stalls_for_unknown_reason = diagnoses.get(id).is_some_and(|diagnosis| {
-            diagnosis.illness == SickReason::Unknown && !diagnosis.peers.is_empty()
+        let stalls_for_unknown_reason = diagnoses.get(id).is_some_and(|sick_broker| {
+            sick_broker.sick_reason == SickReason::Unknown && !sick_broker.peers.is_empty()
         });
         is_stuck || stalls_for_unknown_reason
     };
@@ -142,7 +142,7 @@ fn replication_broken_finding(subject: &Subject<'_>) -> Option<Finding> {
     // One hung or unreachable broker is a better explanation than a shared cause.
     let has_hung_or_unreachable_broker = diagnoses
         .values()
-        .any(|diagnosis| diagnosis.illness.is_grave());
+        .any(|sick_broker| sick_broker.sick_reason.needs_failover());
     if brokers.len() < 2
         || has_hung_or_unreachable_broker
         || !brokers.iter().all(replicates_nothing)

@@ -50,7 +50,7 @@ rules! {
     };
     Source Always |input, out| out.extend(super::source::findings(input.subject));
     Agreement Always |input, out| out.extend(super::agreement::findings(input.subject));
-    Trouble ByRule |input, out| {
+    Unhealthy ByRule |input, out| {
         out.extend(super::unhealthy_partitions::findings(input.subject, input.survey));
     };
     Frozen ByRule |input, out| {
@@ -69,7 +69,7 @@ rules! {
     Conflicts ByRule |input, out| out.extend(super::conflicts::findings(input.subject));
     VoterLists ByRule |input, out| out.extend(super::voter_lists::findings(input.subject));
     Limits ByRule |input, out| out.extend(super::limits::findings(input.subject));
-    InForce ByRule |input, out| out.extend(super::effective_configs::findings(input.subject));
+    Effective ByRule |input, out| out.extend(super::effective_configs::findings(input.subject));
     Listeners ByRule |input, out| {
         super::listeners::add_findings(input.subject, input.acceptance, out);
     };

@@ -25,7 +25,7 @@ pub(super) fn findings(subject: &Subject<'_>) -> Vec<Finding> {
     let diagnoses = subject.quorum().diagnoses();
     let diagnosis_findings = diagnoses
         .values()
-        .map(|diagnosis| diagnosis_finding(subject, diagnosis));
+        .map(|sick_broker| diagnosis_finding(subject, sick_broker));
 
     let listed_sick_ids = subject.quorum().brokers_listed_as_sick(subject.image());
     let probation_findings = listed_sick_ids
@@ -85,15 +85,20 @@ pub(super) fn explains_cause(
     cause: Cause,
     lists: &ListsByCondition,
 ) -> bool {
-    let illness_of = |id: NodeId| diagnoses.get(&id).map(|diagnosis| diagnosis.illness);
+    let sick_reason_of = |id: NodeId| {
+        diagnoses
+            .get(&id)
+            .map(|sick_broker| sick_broker.sick_reason)
+    };
     let is_stalled_follower = |id| {
         !matches!(
-            illness_of(id),
+            sick_reason_of(id),
             None | Some(SickReason::Outdated | SickReason::Unreachable)
         )
     };
-    let has_sick_leader =
-        |state: Partition<'_>| illness_of(NodeId(state.leader())).is_some_and(SickReason::is_grave);
+    let has_sick_leader = |state: Partition<'_>| {
+        sick_reason_of(NodeId(state.leader())).is_some_and(SickReason::needs_failover)
+    };
     let mut partitions = lists
         .iter()
         .flat_map(|listed| subject.partitions(listed))
@@ -101,7 +106,7 @@ pub(super) fn explains_cause(
 
     match cause {
         Cause::BrokerDown(id) => {
-            illness_of(id) == Some(SickReason::Hung)
+            sick_reason_of(id) == Some(SickReason::Hung)
                 && lists[Condition::Offline as usize].count == 0
         }
         Cause::Lagging(id) => {
@@ -128,15 +133,15 @@ pub(super) fn explains_cause(
 }
 
 /// Builds the finding for a broker with a diagnosis.
-fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &SickBroker) -> Finding {
-    let effects = effects_on_partitions(subject, diagnosis);
-    let is_active = subject.image().is_active(diagnosis.broker.0);
+fn diagnosis_finding(subject: &Subject<'_>, sick_broker: &SickBroker) -> Finding {
+    let effects = effects_on_partitions(subject, sick_broker);
+    let is_active = subject.image().is_active(sick_broker.broker.0);
 
     // A hung or unreachable broker affects all of its partitions. With any other diagnosis, the
     // listed partitions may still work, so they raise the severity only if a partition's ISR
     // confirms the condition.
     let is_proven = |effect: &&Effect| {
-        diagnosis.illness.is_grave()
+        sick_broker.sick_reason.needs_failover()
             || subject.partitions(&effect.partitions).any(|partition| {
                 let min_isr = subject
                     .counts
@@ -151,30 +156,30 @@ fn diagnosis_finding(subject: &Subject<'_>, diagnosis: &SickBroker) -> Finding {
         .map(|effect| Severity::of(effect.condition));
     let severity = severities.fold(Severity::Degraded, Severity::min);
 
-    let (mut advice, remedies) = advice_and_remedies(subject, diagnosis, severity);
-    if diagnosis.illness.is_grave() && is_active {
-        advice += &describe_failover_state(subject, diagnosis.broker);
+    let (mut advice, remedies) = advice_and_remedies(subject, sick_broker, severity);
+    if sick_broker.sick_reason.needs_failover() && is_active {
+        advice += &describe_failover_state(subject, sick_broker.broker);
     }
 
-    let text = describe_illness(diagnosis, is_active);
+    let text = describe_sick_reason(sick_broker, is_active);
     let mut finding = Finding::new(Check::BrokerSick, text, advice);
     finding.set_effects(effects);
     Finding {
         // Unproven effects must not raise the severity.
         severity,
-        brokers: vec![diagnosis.broker],
+        brokers: vec![sick_broker.broker],
         remedies,
         ..finding
     }
 }
 
 /// The text of the finding: what is wrong with the broker, and the evidence for that.
-fn describe_illness(diagnosis: &SickBroker, is_active: bool) -> String {
-    let id = diagnosis.broker;
-    let peer_count = diagnosis.peers.len();
-    let peer_names = noun_with_names("broker", &diagnosis.peers);
+fn describe_sick_reason(sick_broker: &SickBroker, is_active: bool) -> String {
+    let id = sick_broker.broker;
+    let peer_count = sick_broker.peers.len();
+    let peer_names = noun_with_names("broker", &sick_broker.peers);
 
-    let illness_text = match diagnosis.illness {
+    let sick_reason_text = match sick_broker.sick_reason {
         SickReason::Hung if !is_active || peer_count == 0 => {
             "is hung: it is running, but applies no metadata, so it stays out of service".to_owned()
         }
@@ -207,21 +212,21 @@ fn describe_illness(diagnosis: &SickBroker, is_active: bool) -> String {
             )
         }
     };
-    format!("Broker {id} {illness_text}.")
+    format!("Broker {id} {sick_reason_text}.")
 }
 
 /// Lists the partitions that take no writes or are under-replicated because of a sick broker. Most
 /// blocked partitions still have a full ISR, because a hung leader never shrinks an ISR.
-fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &SickBroker) -> Vec<Effect> {
-    let id = diagnosis.broker;
+fn effects_on_partitions(subject: &Subject<'_>, sick_broker: &SickBroker) -> Vec<Effect> {
+    let id = sick_broker.broker;
     let is_relevant = |FoundPartition { state, .. }: &FoundPartition<'_>| {
         state.has_replica(id.0)
             && !matches!(subject.scope, Scope::Broker(only) if !state.replicas().contains(&only.0))
     };
-    let explains_shrunk_isr = |state: Partition<'_>| match diagnosis.illness {
+    let explains_shrunk_isr = |state: Partition<'_>| match sick_broker.sick_reason {
         SickReason::Outdated => false,
-        illness if state.leader() == id.0 => illness.is_grave(),
-        illness => illness != SickReason::Unreachable && !state.isr().contains(&id.0),
+        sick_reason if state.leader() == id.0 => sick_reason.needs_failover(),
+        sick_reason => sick_reason != SickReason::Unreachable && !state.isr().contains(&id.0),
     };
     let topics = subject.image().topics_unordered();
     let topics =
@@ -233,7 +238,7 @@ fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &SickBroker) -> Vec<E
         let min_isr = subject.counts.default_min_isr.with_config(topic.config());
         for partition in topic.found_partitions().filter(is_relevant) {
             let state = partition.state;
-            if blocks_writes(diagnosis, state, min_isr) {
+            if blocks_writes(sick_broker, state, min_isr) {
                 blocked_partitions.add(subject.list_length_max(), partition);
             } else if explains_shrunk_isr(state)
                 && Condition::UnderReplicated.applies(state, min_isr)
@@ -243,7 +248,7 @@ fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &SickBroker) -> Vec<E
         }
     }
 
-    let verb = if diagnosis.illness.is_grave() {
+    let verb = if sick_broker.sick_reason.needs_failover() {
         form(blocked_partitions.count, "takes", "take")
     } else {
         "may take"
@@ -277,7 +282,7 @@ fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &SickBroker) -> Vec<E
     let effects = effects.into_iter().flatten();
 
     // Unless the broker is hung or unreachable, the partitions may still take writes.
-    if diagnosis.illness.is_grave() {
+    if sick_broker.sick_reason.needs_failover() {
         effects.map(Effect::with_applications).collect()
     } else {
         effects.collect()
@@ -288,14 +293,14 @@ fn effects_on_partitions(subject: &Subject<'_>, diagnosis: &SickBroker) -> Vec<E
 /// if it blocks writes and the stop harms no other partition.
 fn advice_and_remedies(
     subject: &Subject<'_>,
-    diagnosis: &SickBroker,
+    sick_broker: &SickBroker,
     severity: Severity,
 ) -> (String, Vec<Remedy>) {
-    let id = diagnosis.broker;
+    let id = sick_broker.broker;
     let with_inspection = |advice| (advice, vec![Action::Inspect(id).into()]);
 
-    let repair_advice = match diagnosis.illness {
-        SickReason::Hung if !subject.image().is_active(diagnosis.broker.0) => {
+    let repair_advice = match sick_broker.sick_reason {
+        SickReason::Hung if !subject.image().is_active(sick_broker.broker.0) => {
             return with_inspection(format!(
                 "Repair the disk of broker {id}. Once the disk works, a fenced broker returns by \
                  itself. A restart may need SIGKILL."
@@ -309,7 +314,7 @@ fn advice_and_remedies(
             ));
         }
         SickReason::Unknown => {
-            let named_brokers = [id].into_iter().chain(diagnosis.peers.iter().copied());
+            let named_brokers = [id].into_iter().chain(sick_broker.peers.iter().copied());
             return (
                 "Check the disks and the logs of the named brokers, and the network between them. \
                  Run `kraftd status` again after a minute: an ISR change can reveal the cause."
@@ -349,7 +354,7 @@ fn advice_and_remedies(
         ));
     }
 
-    let signal_clause = match diagnosis.illness {
+    let signal_clause = match sick_broker.sick_reason {
         SickReason::Unreachable => "",
         _ => ", with SIGKILL: SIGTERM may never finish on a hung disk",
     };

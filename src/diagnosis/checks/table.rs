@@ -46,7 +46,7 @@ pub(crate) enum Rule {
     Quorum,
     Source,
     Agreement,
-    Trouble,
+    Unhealthy,
     Frozen,
     Topics,
     Moves,
@@ -59,7 +59,7 @@ pub(crate) enum Rule {
     Conflicts,
     VoterLists,
     Limits,
-    InForce,
+    Effective,
     Listeners,
     Causes,
     SecondProcess,
@@ -108,18 +108,18 @@ checks! {
     is_advice = false {
         /// A broker is fenced, or is shutting down and missing from ISRs. While the quorum has no
         /// leader, also a broker whose port does not respond.
-        BrokerDown "broker-down" Trouble|Frozen [Metadata] +Restarts => KraftBrokersFenced;
+        BrokerDown "broker-down" Unhealthy|Frozen [Metadata] +Restarts => KraftBrokersFenced;
         /// Partitions have replicas on an unregistered broker id.
-        BrokerUnregistered "broker-unregistered" Trouble [Log];
+        BrokerUnregistered "broker-unregistered" Unhealthy [Log];
         /// A broker sends heartbeats, but its disk hangs or its followers cannot reach it.
-        BrokerSick "broker-sick" Trouble [Leader Samples] +Restarts +Overload => KraftBrokerSick;
+        BrokerSick "broker-sick" Unhealthy [Leader Samples] +Restarts +Overload => KraftBrokerSick;
         /// Writes with `acks=all` wait for one follower.
         BrokerSlow "broker-slow" Outages [Delays] +Restarts +Overload => KraftBrokerSlow;
         /// A broker took 2 s or more for a simple request, and four times as long as its peers.
         BrokerUnresponsive "broker-unresponsive" Responses [Responses] +Overload;
         /// A fenced broker responds to clients, but cannot reach the active controller, or another
         /// quorum of this cluster serves it.
-        BrokerCutOff "broker-cut-off" Trouble [Settings] +Restarts => KraftBrokersFenced;
+        BrokerCutOff "broker-cut-off" Unhealthy [Settings] +Restarts => KraftBrokersFenced;
         /// Two attempts to reach a broker on the `--bootstrap-server` listener failed. If no
         /// advertised address works, as behind a tunnel, the verdict is Unknown. Without that flag:
         /// a registered listener accepts connections only on some brokers.
@@ -142,7 +142,7 @@ checks! {
         /// A topic, a broker or the cluster limits messages or segments to 512 bytes or less.
         SizeLimit "size-limit" Topics|Limits [TopicSettings Settings] +OfTopics;
         /// A broker's effective configs differ from the metadata log.
-        SettingDiverged "setting-diverged" InForce [InForce];
+        SettingDiverged "setting-diverged" Effective [Effective];
         /// A broker's certificate expires soon, or has expired.
         BrokerCertificate "broker-certificate" Outages [Certificates] +Restarts;
         /// A group coordinator has refused queries for 10 s, or has been loading for 10 minutes.
@@ -162,11 +162,11 @@ checks! {
         /// A voter of a dynamic quorum and another running node have the same `node.id`.
         SharedId "shared-id" Quorum [Leader] => KraftNodesDisagree;
         /// A running broker's out-of-sync replicas make no progress.
-        ReplicaStuck "replica-stuck" Trouble [LogEnds] +Guess +Overload => KraftReplicaStuck;
+        ReplicaStuck "replica-stuck" Unhealthy [LogEnds] +Guess +Overload => KraftReplicaStuck;
         /// A broker is not fenced yet, but has fetched no metadata for 5 s.
-        BrokerSilent "broker-silent" Trouble [Metadata Leader] +Symptom;
+        BrokerSilent "broker-silent" Unhealthy [Metadata Leader] +Symptom;
         /// A broker has not fetched from the quorum's new leader yet; the verdict is Unknown.
-        BrokerUnconfirmed "broker-unconfirmed" Trouble [Metadata Leader] +Symptom;
+        BrokerUnconfirmed "broker-unconfirmed" Unhealthy [Metadata Leader] +Symptom;
         /// The shutdown guard delays the stop of a broker.
         ShutdownHeld "shutdown-held" Quorum [Leader] +Restarts;
         /// A kraftd controller keeps refusing the registration of a broker.
@@ -178,20 +178,20 @@ checks! {
         /// A kraftd controller does not elect a replica on a new disk.
         DiskReplaced "disk-replaced" Protections [Metadata Leader] +Restarts;
         /// A broker has lost a log directory.
-        DirectoryOffline "directory-offline" Trouble [Metadata] +Restarts;
+        DirectoryOffline "directory-offline" Unhealthy [Metadata] +Restarts;
         /// A running broker has replicas outside the ISR.
-        ReplicaLagging "replica-lagging" Trouble [Metadata] +Symptom +Overload
+        ReplicaLagging "replica-lagging" Unhealthy [Metadata] +Symptom +Overload
             +Guess => KraftPartitionsUnderReplicated;
         /// Several followers are running, but none is in sync.
-        FollowersLagging "followers-lagging" Trouble [Metadata] +Symptom +Overload
+        FollowersLagging "followers-lagging" Unhealthy [Metadata] +Symptom +Overload
             +Guess => KraftPartitionsUnderReplicated;
         /// All brokers of an offline partition are running, but none is eligible to lead.
-        NoCandidate "no-candidate" Trouble [Metadata] => KraftPartitionsOffline;
+        NoCandidate "no-candidate" Unhealthy [Metadata] => KraftPartitionsOffline;
         /// A partition is offline while a kraftd controller compares the replicas' logs.
-        ComparingReplicas "comparing-replicas" Trouble [Metadata Leader] => KraftPartitionsOffline;
+        ComparingReplicas "comparing-replicas" Unhealthy [Metadata Leader] => KraftPartitionsOffline;
         /// A reassignment added replicas, which raised the effective minimum ISR above the ISR
         /// size.
-        ReassignmentBlocksWrites "reassignment-blocks-writes" Trouble [Moves TopicSettings]
+        ReassignmentBlocksWrites "reassignment-blocks-writes" Unhealthy [Moves TopicSettings]
             => KraftPartitionsBelowMinIsr;
         /// The quorum has a leader, but no broker is registered.
         NoBrokerRegistered "no-broker-registered" Source [Log Leader];
@@ -346,7 +346,7 @@ checks! {
         /// A running broker has started four times in 30 minutes without a clean stop.
         BrokerRestarting "broker-restarting" Cluster [History];
         /// A broker without replicas has been fenced for an hour.
-        GhostBroker "ghost-broker" Trouble [Log History] => KraftBrokersFenced;
+        GhostBroker "ghost-broker" Unhealthy [Log History] => KraftBrokersFenced;
         /// A stopped controller is not a voter, but is still registered or among the bootstrap
         /// addresses.
         GhostRegistration "ghost-registration" Quorum [Voters];

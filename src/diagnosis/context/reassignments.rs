@@ -56,12 +56,12 @@ impl ClusterFacts {
     /// Whether a leader that is diagnosed as unreachable is also the source of a reassignment's
     /// copy. That copy may just saturate the leader's network link, which stalls its followers in
     /// the same way.
-    pub fn may_be_saturated(&self, image: &Image, diagnosis: &SickBroker) -> bool {
+    pub fn may_be_saturated(&self, image: &Image, sick_broker: &SickBroker) -> bool {
         let is_copied = |partition: FoundPartition<'_>| {
-            partition.state.leader() == diagnosis.broker.0
+            partition.state.leader() == sick_broker.broker.0
                 && copy_targets(image, self, partition).next().is_some()
         };
-        diagnosis.illness == SickReason::Unreachable
+        sick_broker.sick_reason == SickReason::Unreachable
             && image.partitions_not_fully_in_sync().any(is_copied)
     }
 }
@@ -102,8 +102,8 @@ pub(super) fn add_reassignment_as_cause(subject: &Subject<'_>, findings: &mut Ve
         };
 
     for finding in findings {
-        if let Some(diagnosis) = sick_broker_diagnosis(finding, &diagnoses) {
-            add_cause_to_sick_broker(subject, finding, diagnosis, &loads);
+        if let Some(sick_broker) = sick_broker_diagnosis(finding, &diagnoses) {
+            add_cause_to_sick_broker(subject, finding, sick_broker, &loads);
         } else if let Some((id, load)) = likeliest_load(subject, finding, None, &loads) {
             add_load_as_cause(subject, finding, id, load);
         }
@@ -123,8 +123,9 @@ fn sick_broker_diagnosis<'a>(
 
 fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<NodeId, SickBroker>) -> bool {
     // A hung or outdated broker applies no metadata, which no replication load explains.
-    let illness = sick_broker_diagnosis(finding, diagnoses).map(|diagnosis| diagnosis.illness);
-    let applies_no_metadata = matches!(illness, Some(SickReason::Hung | SickReason::Outdated));
+    let sick_reason =
+        sick_broker_diagnosis(finding, diagnoses).map(|sick_broker| sick_broker.sick_reason);
+    let applies_no_metadata = matches!(sick_reason, Some(SickReason::Hung | SickReason::Outdated));
     finding.check.has_trait(CheckTrait::Overload) && !applies_no_metadata
 }
 
@@ -133,35 +134,35 @@ fn can_result_from_load(finding: &Finding, diagnoses: &BTreeMap<NodeId, SickBrok
 fn add_cause_to_sick_broker(
     subject: &Subject<'_>,
     finding: &mut Finding,
-    diagnosis: &SickBroker,
+    sick_broker: &SickBroker,
     loads: &BTreeMap<NodeId, ReassignmentLoad>,
 ) {
-    let is_unreachable_leader = diagnosis.illness == SickReason::Unreachable;
+    let is_unreachable_leader = sick_broker.sick_reason == SickReason::Unreachable;
 
     // Check for a throttle before checking for load. The advice for load is to set a low throttle,
     // which would worsen the stall of a follower that is already throttled.
     if !is_unreachable_leader
-        && let Some(rate) = throttle_on_in_sync_follower(subject.image(), diagnosis.broker)
+        && let Some(rate) = throttle_on_in_sync_follower(subject.image(), sick_broker.broker)
     {
-        reword_stalled_follower_finding(finding, diagnosis);
+        reword_stalled_follower_finding(finding, sick_broker);
         add_throttle_as_cause(finding, rate);
         return;
     }
 
-    let Some((loaded_broker, load)) = likeliest_load(subject, finding, Some(diagnosis), loads)
+    let Some((loaded_broker, load)) = likeliest_load(subject, finding, Some(sick_broker), loads)
     else {
         return;
     };
 
     if is_unreachable_leader {
         // Only a copy from this leader can stall all of its followers. A load elsewhere cannot.
-        let is_copied_from_leader = loaded_broker == diagnosis.broker && load.is_source;
+        let is_copied_from_leader = loaded_broker == sick_broker.broker && load.is_source;
         if !is_copied_from_leader {
             return;
         }
-        reword_unreachable_leader_finding(finding, diagnosis);
+        reword_unreachable_leader_finding(finding, sick_broker);
     } else {
-        reword_stalled_follower_finding(finding, diagnosis);
+        reword_stalled_follower_finding(finding, sick_broker);
     }
     add_load_as_cause(subject, finding, loaded_broker, load);
 }
@@ -171,10 +172,10 @@ fn add_cause_to_sick_broker(
 fn likeliest_load<'a>(
     subject: &Subject<'_>,
     finding: &Finding,
-    diagnosis: Option<&SickBroker>,
+    sick_broker: Option<&SickBroker>,
     loads: &'a BTreeMap<NodeId, ReassignmentLoad>,
 ) -> Option<(NodeId, &'a ReassignmentLoad)> {
-    let involved_ids = involved_brokers(subject, finding, diagnosis);
+    let involved_ids = involved_brokers(subject, finding, sick_broker);
     let loaded_brokers = involved_ids
         .iter()
         .filter_map(|id| Some((*id, loads.get(id)?)));
@@ -235,9 +236,11 @@ fn add_throttle_as_cause(finding: &mut Finding, rate: u64) {
 fn involved_brokers(
     subject: &Subject<'_>,
     finding: &Finding,
-    diagnosis: Option<&SickBroker>,
+    sick_broker: Option<&SickBroker>,
 ) -> Vec<NodeId> {
-    let peers = diagnosis.iter().flat_map(|diagnosis| &diagnosis.peers);
+    let peers = sick_broker
+        .iter()
+        .flat_map(|sick_broker| &sick_broker.peers);
     let effects = finding.effects.iter();
     let partitions = effects.flat_map(|effect| subject.partitions(&effect.partitions));
     let leaders = BTreeSet::from_iter(partitions.map(|partition| partition.state.leader()));
@@ -252,9 +255,9 @@ fn involved_brokers(
 /// Rewords the finding of an unreachable leader to say only that its followers fall behind, and
 /// drops the advice to stop the leader. A stop would only move the reassignment's load to the next
 /// leader.
-fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &SickBroker) {
-    let id = diagnosis.broker;
-    let followers = noun_with_names("broker", &diagnosis.peers);
+fn reword_unreachable_leader_finding(finding: &mut Finding, sick_broker: &SickBroker) {
+    let id = sick_broker.broker;
+    let followers = noun_with_names("broker", &sick_broker.peers);
     finding.text =
         format!("New messages of broker {id} do not reach its followers in time ({followers}).");
     let step = format!(
@@ -265,10 +268,10 @@ fn reword_unreachable_leader_finding(finding: &mut Finding, diagnosis: &SickBrok
 
 /// Rewords the finding of a stalled follower. Its usual text says that the broker replicates
 /// nothing, but the broker may be receiving the reassignment's copy all the time.
-fn reword_stalled_follower_finding(finding: &mut Finding, diagnosis: &SickBroker) {
-    if !diagnosis.peers.is_empty() {
-        let id = diagnosis.broker;
-        let leaders = noun_with_names("broker", &diagnosis.peers);
+fn reword_stalled_follower_finding(finding: &mut Finding, sick_broker: &SickBroker) {
+    if !sick_broker.peers.is_empty() {
+        let id = sick_broker.broker;
+        let leaders = noun_with_names("broker", &sick_broker.peers);
         finding.text = format!("Broker {id} does not get the new messages of {leaders} in time.");
     }
 }

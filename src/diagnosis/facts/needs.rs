@@ -76,7 +76,7 @@ needs! {
         Settings "static broker configs" |subject|
             subject.missing_at_brokers(|broker| broker.settings.gap());
         ControllerLists "the brokers' lists of controllers" missing_address_tests;
-        InForce "effective configs" missing_effective_configs;
+        Effective "effective configs" missing_effective_configs;
         Entrance "the client listener" missing_new_connections;
         Certificates "the brokers' certificates" |subject|
             subject.missing_at_brokers(|broker| broker.certificate.gap());
@@ -109,7 +109,7 @@ impl Need {
 
     /// Whether collecting these facts requires access to the controllers or to their metadata log.
     pub(crate) const fn requires_controller_access(self) -> bool {
-        self.requires_quorum_leader() || matches!(self, Self::Log | Self::History | Self::InForce)
+        self.requires_quorum_leader() || matches!(self, Self::Log | Self::History | Self::Effective)
     }
 
     /// Whether the image shows default values, such as "no reassignment", when these facts are

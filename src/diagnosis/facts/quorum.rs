@@ -179,11 +179,11 @@ impl QuorumView {
     pub fn diagnoses(&self) -> BTreeMap<NodeId, SickBroker> {
         let mut diagnoses =
             Vec::from_iter(self.broker_notes.iter().filter_map(SickBroker::of_note));
-        diagnoses.sort_by_key(|diagnosis| (diagnosis.broker, diagnosis.illness));
-        diagnoses.dedup_by_key(|diagnosis| diagnosis.broker);
+        diagnoses.sort_by_key(|sick_broker| (sick_broker.broker, sick_broker.sick_reason));
+        diagnoses.dedup_by_key(|sick_broker| sick_broker.broker);
         diagnoses
             .into_iter()
-            .map(|diagnosis| (diagnosis.broker, diagnosis))
+            .map(|sick_broker| (sick_broker.broker, sick_broker))
             .collect()
     }
 

@@ -80,12 +80,12 @@ pub struct Disk {
     /// The largest copies that moves from the broker's other log directories write.
     pub copies: Vec<TopicSize>,
     /// For an urgent volume, the broker's other volumes with the most space.
-    pub spares: Vec<Spare>,
+    pub spares: Vec<SpareVolume>,
 }
 
 /// A volume that is not urgent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Spare {
+pub struct SpareVolume {
     /// A log directory on the volume.
     pub path: String,
     /// How many more bytes the volume can take below the level of the warning.

@@ -132,14 +132,14 @@ mod tests {
     use crate::facts::broker::{
         BrokerRun, ConfigDifference, MetadataProgress, Replication, SlowResponse,
     };
-    use crate::facts::readings::{Settings, Spare, TopicSize};
+    use crate::facts::readings::{Settings, SpareVolume, TopicSize};
 
     /// Facts with a value of each type that a report can have.
     fn sample() -> BrokerFacts {
         let disk = Disk {
             broker: NodeId(1),
             topics: vec![TopicSize::default()],
-            spares: vec![Spare::default()],
+            spares: vec![SpareVolume::default()],
             ..Disk::default()
         };
         let difference = ConfigDifference {

@@ -1,5 +1,6 @@
 //! Decides which protections are on at one controller. That depends on the controller's config, and
-//! on its access tests (`Trial`): the requests with which it checks its permissions at each broker.
+//! on its access tests (`AccessTest`): the requests with which it checks its permissions at each
+//! broker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use kraftd_core::types::NodeId;
 use kraftd_core::types::ids::DIR_MIGRATING;
 use kraftd_core::types::log_end::QueryFailure;
 use kraftd_core::types::protection::{
-    Obstacle, Protection, ProtectionState, ProtectionStatus, Trial,
+    AccessTest, Obstacle, Protection, ProtectionState, ProtectionStatus,
 };
 use kraftd_core::types::quote;
 
@@ -63,7 +64,7 @@ const SAME_MODE_REMEDY: &str = "Give all voters the same release and the same \
 
 /// Why a protection is not on, and how to turn it on.
 struct UnmetCondition {
-    force: ProtectionState,
+    state: ProtectionState,
     limitation: Limitation,
 }
 
@@ -92,7 +93,7 @@ impl Limitation {
 type CheckResult = Result<(), UnmetCondition>;
 
 fn unmet_condition(
-    force: ProtectionState,
+    state: ProtectionState,
     reason: impl Into<String>,
     remedy: impl Into<String>,
 ) -> CheckResult {
@@ -100,7 +101,7 @@ fn unmet_condition(
         reason: reason.into(),
         remedy: remedy.into(),
     };
-    Err(UnmetCondition { force, limitation })
+    Err(UnmetCondition { state, limitation })
 }
 
 /// Returns `Ok` if the operator has enabled an optional protection. `config_hint` tells the user
@@ -132,7 +133,7 @@ pub struct ProtectionEvidence<'a> {
     pub authorizer: Option<&'a AuthorizerRules>,
     /// The result of the controller's access test at each broker, by broker id. A broker without an
     /// entry has not been tested yet.
-    pub trials: &'a BTreeMap<NodeId, Trial>,
+    pub access_tests: &'a BTreeMap<NodeId, AccessTest>,
     pub doubts: &'a AccessDoubts,
     /// The brokers with a replica that has no directory id, from [`brokers_without_directory_ids`].
     pub brokers_without_directory_ids: &'a [NodeId],
@@ -141,12 +142,12 @@ pub struct ProtectionEvidence<'a> {
 
 impl ProtectionEvidence<'_> {
     /// The state of each protection, in the order of [`Protection::ALL`].
-    pub fn standings(&self) -> Vec<ProtectionStatus> {
-        Vec::from_iter(Protection::ALL.map(|protection| self.standing(protection)))
+    pub fn statuses(&self) -> Vec<ProtectionStatus> {
+        Vec::from_iter(Protection::ALL.map(|protection| self.status(protection)))
     }
 
-    fn standing(&self, protection: Protection) -> ProtectionStatus {
-        let (force, limitation) = match self.check(protection) {
+    fn status(&self, protection: Protection) -> ProtectionStatus {
+        let (state, limitation) = match self.check(protection) {
             Ok(()) => (ProtectionState::On, self.limitation(protection)),
             Err(_) if self.is_opted_out(protection) => {
                 let reason = format!("{PROTECTIONS}=false");
@@ -156,7 +157,7 @@ impl ProtectionEvidence<'_> {
             // This protection needs the most permissions. It names all that are missing, so that
             // the operator can add the ACLs in one round.
             Err(unmet)
-                if unmet.force == ProtectionState::Off
+                if unmet.state == ProtectionState::Off
                     && protection == Protection::OutageReport =>
             {
                 (
@@ -164,12 +165,12 @@ impl ProtectionEvidence<'_> {
                     self.with_missing_permissions(unmet.limitation),
                 )
             }
-            Err(unmet) => (unmet.force, unmet.limitation),
+            Err(unmet) => (unmet.state, unmet.limitation),
         };
 
         ProtectionStatus {
             protection,
-            force,
+            state,
             reason: limitation.reason,
             remedy: limitation.remedy,
         }
@@ -202,7 +203,7 @@ impl ProtectionEvidence<'_> {
 
     /// Describes that brokers deny the description of their log directories or their config.
     fn cluster_limitation(&self) -> Option<Limitation> {
-        let denying_brokers = self.brokers_whose_test(Trial::denies_cluster);
+        let denying_brokers = self.brokers_whose_test(AccessTest::denies_cluster);
         if denying_brokers.is_empty() {
             return None;
         }
@@ -217,9 +218,12 @@ impl ProtectionEvidence<'_> {
 
     /// Describes that brokers deny READ on topics. The reason lacks its subject and verb.
     fn read_limitation(&self) -> Option<Limitation> {
-        let denials = self
-            .trials()
-            .flat_map(|trial| [trial.denied_topics(), &trial.further_denied_reads]);
+        let denials = self.access_tests().flat_map(|access_test| {
+            [
+                access_test.denied_topics(),
+                &access_test.further_denied_reads,
+            ]
+        });
         let topics = BTreeSet::from_iter(denials.flatten().map(String::as_str));
         if topics.is_empty() {
             return None;
@@ -234,7 +238,9 @@ impl ProtectionEvidence<'_> {
     /// `setting-diverged` needs. `None` if no such denial applies.
     fn topic_config_limitation(&self) -> Option<Limitation> {
         let image = self.policy.image;
-        let denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
+        let denials = self
+            .access_tests()
+            .flat_map(|access_test| &access_test.denied_to_checks);
         let denied_names = denials.flat_map(|denial| &denial.topics);
         let mut topics = BTreeSet::from_iter(denied_names.map(String::as_str));
 
@@ -261,7 +267,9 @@ impl ProtectionEvidence<'_> {
     /// Describes the limitation that brokers deny DESCRIBE on the made-up groups with which the
     /// check `coordinator-failed` probes the group coordinators. `None` if no such denial applies.
     fn probe_group_limitation(&self) -> Option<Limitation> {
-        let mut denials = self.trials().flat_map(|trial| &trial.denied_to_checks);
+        let mut denials = self
+            .access_tests()
+            .flat_map(|access_test| &access_test.denied_to_checks);
         let group = denials.find_map(|denial| denial.group)?;
         if permissions::may_describe_group(self.policy.image.acls(), self.user, group) {
             return None;
@@ -314,7 +322,7 @@ impl ProtectionEvidence<'_> {
             Protection::OutageReport => {
                 self.check_broker_monitoring(TopicRead::NotNeeded)?;
                 self.check_cluster_permissions()?;
-                self.check_all_brokers_tested(|trial| trial.shows_disks.is_some())?;
+                self.check_all_brokers_tested(|access_test| access_test.shows_disks.is_some())?;
 
                 // A check that lacks its permission misses the outages that it looks for. The
                 // caller adds these permissions to the reason.
@@ -367,21 +375,21 @@ impl ProtectionEvidence<'_> {
     }
 
     /// The active brokers whose access test has a result that satisfies `predicate`.
-    fn brokers_whose_test(&self, predicate: impl Fn(&Trial) -> bool) -> Vec<NodeId> {
+    fn brokers_whose_test(&self, predicate: impl Fn(&AccessTest) -> bool) -> Vec<NodeId> {
         Vec::from_iter(
             self.active_brokers()
-                .filter(|id| self.trials.get(id).is_some_and(&predicate)),
+                .filter(|id| self.access_tests.get(id).is_some_and(&predicate)),
         )
     }
 
     /// Returns `Ok` if each active broker has an access test for which `has_result` holds.
     /// Otherwise the protection's state is unknown.
-    fn check_all_brokers_tested(&self, has_result: impl Fn(&Trial) -> bool) -> CheckResult {
+    fn check_all_brokers_tested(&self, has_result: impl Fn(&AccessTest) -> bool) -> CheckResult {
         if self.active_brokers().next().is_none() {
             return unmet_condition(ProtectionState::Unknown, "no broker is running", "");
         }
 
-        let lacks_result = |id: &NodeId| !self.trials.get(id).is_some_and(&has_result);
+        let lacks_result = |id: &NodeId| !self.access_tests.get(id).is_some_and(&has_result);
         let untested_brokers = Vec::from_iter(self.active_brokers().filter(lacks_result));
         if untested_brokers.is_empty() {
             return Ok(());
@@ -396,7 +404,7 @@ impl ProtectionEvidence<'_> {
         self.check_config(CRASH_DETECTION, self.policy.detects_crashes())?;
 
         let unreachable_brokers =
-            self.brokers_whose_test(|trial| trial.has_open_port == Some(false));
+            self.brokers_whose_test(|access_test| access_test.has_open_port == Some(false));
         if !unreachable_brokers.is_empty() {
             let reason = format!(
                 "{} no listener that the controller can reach",
@@ -408,7 +416,7 @@ impl ProtectionEvidence<'_> {
                 "Let the controller connect to one advertised listener of each broker.",
             );
         }
-        self.check_all_brokers_tested(|trial| trial.has_open_port.is_some())
+        self.check_all_brokers_tested(|access_test| access_test.has_open_port.is_some())
     }
 
     /// Checks the protection against replaced disks. Each replica must have a directory id, and no
@@ -459,14 +467,17 @@ impl ProtectionEvidence<'_> {
 
         // Report the first reason why a query fails, and name all brokers at which queries fail for
         // the same kind of reason.
-        let mut obstacles = self.trials().filter_map(|trial| trial.obstacle.as_ref());
+        let mut obstacles = self
+            .access_tests()
+            .filter_map(|access_test| access_test.obstacle.as_ref());
         let is_relevant = |obstacle: &&Obstacle| {
             topic_read == TopicRead::Needed || !matches!(obstacle, Obstacle::NoRead(_))
         };
         if let Some(first_obstacle) = obstacles.find(is_relevant) {
             let kind = Some(std::mem::discriminant(first_obstacle));
-            let has_same_kind =
-                |trial: &Trial| trial.obstacle.as_ref().map(std::mem::discriminant) == kind;
+            let has_same_kind = |access_test: &AccessTest| {
+                access_test.obstacle.as_ref().map(std::mem::discriminant) == kind
+            };
             return self.error_for_obstacle(
                 first_obstacle,
                 &brokers_have(&self.brokers_whose_test(has_same_kind)),
@@ -476,7 +487,9 @@ impl ProtectionEvidence<'_> {
         // No query has failed, but that proves nothing until some broker has been asked about a
         // topic.
         self.check_all_brokers_tested(|_| true)?;
-        let has_answered = |trial: &Trial| trial.has_read == Some(true) || trial.obstacle.is_some();
+        let has_answered = |access_test: &AccessTest| {
+            access_test.has_read == Some(true) || access_test.obstacle.is_some()
+        };
         if self.brokers_whose_test(has_answered).is_empty() {
             return unmet_condition(
                 ProtectionState::Unknown,
@@ -487,7 +500,10 @@ impl ProtectionEvidence<'_> {
 
         // If an access test has still failed, the broker has only denied READ, which this
         // protection does not need.
-        if self.trials().any(|trial| trial.obstacle.is_some()) {
+        if self
+            .access_tests()
+            .any(|access_test| access_test.obstacle.is_some())
+        {
             return Ok(());
         }
         self.check_current_acls_tested()
@@ -497,7 +513,7 @@ impl ProtectionEvidence<'_> {
     /// current ACLs. If either has changed since the last access test, the protection's state is
     /// unknown.
     fn check_current_acls_tested(&self) -> CheckResult {
-        let test_target = match self.doubts.untested_access(self.trials).max() {
+        let test_target = match self.doubts.untested_access(self.access_tests).max() {
             None => return Ok(()),
             Some(None) => "its credentials".to_owned(),
             Some(Some(topic)) => format!("the topic {topic}"),
@@ -526,13 +542,17 @@ impl ProtectionEvidence<'_> {
         write_advice(&PermissionAdvisor {
             acls: self.policy.image.acls(),
             user: self.user,
-            denies_without_acl: permissions::denies_without_acl(self.authorizer, self.trials()),
+            denies_without_acl: permissions::denies_without_acl(
+                self.authorizer,
+                self.access_tests(),
+            ),
         })
     }
 
     /// The results of the access tests at the active brokers.
-    fn trials(&self) -> impl Iterator<Item = &Trial> {
-        self.active_brokers().filter_map(|id| self.trials.get(&id))
+    fn access_tests(&self) -> impl Iterator<Item = &AccessTest> {
+        self.active_brokers()
+            .filter_map(|id| self.access_tests.get(&id))
     }
 
     /// Returns the error, with a reason and a fix, for an `obstacle` that makes queries to some

@@ -32,7 +32,7 @@ pub struct ProtectionTable {
 /// A group of protections that are off, unknown or limited at the same voters for the same reason.
 pub struct ProtectionGap<'a> {
     /// The state, the reason and the fix, which are the same for all these voters and protections.
-    pub shared_state: &'a ProtectionStatus,
+    pub shared_status: &'a ProtectionStatus,
     pub voters: Vec<NodeId>,
     pub protections: Vec<Protection>,
 }
@@ -42,7 +42,7 @@ impl ProtectionGap<'_> {
     pub fn headline(&self) -> String {
         let names = list(self.protections.iter().map(|protection| protection.name()));
         let verb = form(self.protections.len(), "is", "are");
-        let state = self.shared_state.force.name();
+        let state = self.shared_status.state.name();
         let noun = form(self.voters.len(), "voter", "voters");
         format!("{names} {verb} {state} at {noun} {}", list(&self.voters))
     }
@@ -53,7 +53,7 @@ impl ProtectionTable {
     pub fn from_quorum(quorum: &QuorumView) -> Self {
         let states_of_voter = |id: NodeId| {
             // The state, reason and fix to use for each protection that the voter has not reported.
-            let (force, reason, remedy) = match quorum.protections.get(&id) {
+            let (state, reason, remedy) = match quorum.protections.get(&id) {
                 _ if quorum.java_voters.contains(&id) => (
                     ProtectionState::Off,
                     "it runs the Java controller",
@@ -72,10 +72,10 @@ impl ProtectionTable {
             };
 
             Vec::from_iter(Protection::ALL.map(|protection| {
-                let standing = quorum.standing_at(id, protection);
-                standing.cloned().unwrap_or_else(|| ProtectionStatus {
+                let status = quorum.status_at(id, protection);
+                status.cloned().unwrap_or_else(|| ProtectionStatus {
                     protection,
-                    force,
+                    state,
                     reason: reason.to_owned(),
                     remedy: remedy.to_owned(),
                 })
@@ -93,9 +93,9 @@ impl ProtectionTable {
     }
 
     /// The table for a single voter that runs kraftd.
-    pub fn for_one_voter(id: NodeId, standings: Vec<ProtectionStatus>) -> Self {
+    pub fn for_one_voter(id: NodeId, statuses: Vec<ProtectionStatus>) -> Self {
         Self {
-            states_by_voter: [(id, standings)].into(),
+            states_by_voter: [(id, statuses)].into(),
             java_voters: BTreeSet::new(),
         }
     }
@@ -117,13 +117,13 @@ impl ProtectionTable {
         let has_opted_out = |voter_states: &Vec<ProtectionStatus>| {
             let mut default_protections = voter_states
                 .iter()
-                .filter(|standing| !standing.protection.is_optional());
-            default_protections.any(|standing| standing.force == ProtectionState::Unused)
+                .filter(|status| !status.protection.is_optional());
+            default_protections.any(|status| status.state == ProtectionState::Unused)
         };
         let agrees = |(id, voter_states): (&NodeId, &Vec<ProtectionStatus>)| {
             let is_unreported = voter_states
                 .iter()
-                .all(|standing| standing.force == ProtectionState::Unknown);
+                .all(|status| status.state == ProtectionState::Unknown);
             has_opted_out(voter_states) || self.is_java(*id) || is_unreported
         };
         self.states_by_voter.values().any(has_opted_out) && self.states_by_voter.iter().all(agrees)
@@ -133,7 +133,7 @@ impl ProtectionTable {
     /// expected unless the operator has opted out. Any protection is also expected once some voter
     /// has it on, unless that protection only reports problems.
     fn is_expected(&self, protection: Protection) -> bool {
-        let is_on = |(_, standing): (_, &ProtectionStatus)| standing.force == ProtectionState::On;
+        let is_on = |(_, status): (_, &ProtectionStatus)| status.state == ProtectionState::On;
         let is_default = !protection.is_optional() && !self.is_opted_out();
         is_default || (!protection.is_report() && self.states_of(protection).any(is_on))
     }
@@ -141,19 +141,19 @@ impl ProtectionTable {
     /// The protections that should be on but are not, grouped by voters and reason. The groups
     /// whose state is unknown come last.
     pub fn missing_protections(&self) -> Vec<ProtectionGap<'_>> {
-        self.group_by_reason(|id, standing| match standing.force {
+        self.group_by_reason(|id, status| match status.state {
             ProtectionState::On => false,
             ProtectionState::Off if !self.is_java(id) => true,
-            ProtectionState::Unknown if !standing.protection.is_optional() => true,
-            _ => self.is_expected(standing.protection),
+            ProtectionState::Unknown if !status.protection.is_optional() => true,
+            _ => self.is_expected(status.protection),
         })
     }
 
     /// The protections that are on, but have a limitation, such as brokers that they do not cover.
     /// A limitation causes no finding.
     pub fn limited_protections(&self) -> Vec<ProtectionGap<'_>> {
-        self.group_by_reason(|_, standing| {
-            standing.force == ProtectionState::On && !standing.reason.is_empty()
+        self.group_by_reason(|_, status| {
+            status.state == ProtectionState::On && !status.reason.is_empty()
         })
     }
 
@@ -166,7 +166,7 @@ impl ProtectionTable {
         let mut groups = Vec::<ProtectionGap<'_>>::new();
         for protection in Protection::ALL {
             let mut ungrouped_voters = Vec::from_iter(self.states_of(protection));
-            ungrouped_voters.retain(|(id, standing)| is_wanted(*id, standing));
+            ungrouped_voters.retain(|(id, status)| is_wanted(*id, status));
 
             // Take out all voters that have the same state and reason as the first. If an earlier
             // protection has a group with the same voters and reason, add this protection to that
@@ -176,12 +176,12 @@ impl ProtectionTable {
                     ungrouped_voters.extract_if(.., |(_, other)| other.is_alike(example));
                 let voters = Vec::from_iter(matching_voters.map(|(id, _)| id));
                 let is_same_group = |group: &&mut ProtectionGap<'_>| {
-                    group.voters == voters && group.shared_state.is_alike(example)
+                    group.voters == voters && group.shared_status.is_alike(example)
                 };
                 match groups.iter_mut().find(is_same_group) {
                     Some(group) => group.protections.push(protection),
                     None => groups.push(ProtectionGap {
-                        shared_state: example,
+                        shared_status: example,
                         voters,
                         protections: vec![protection],
                     }),
@@ -189,7 +189,7 @@ impl ProtectionTable {
             }
         }
 
-        groups.sort_by_key(|group| group.shared_state.force == ProtectionState::Unknown);
+        groups.sort_by_key(|group| group.shared_status.state == ProtectionState::Unknown);
         groups
     }
 
@@ -203,7 +203,7 @@ impl ProtectionTable {
         match self
             .missing_protections()
             .first()
-            .map(|gap| gap.shared_state.force)
+            .map(|gap| gap.shared_status.state)
         {
             _ if self.states_by_voter.is_empty() => ProtectionState::Unknown,
             Some(ProtectionState::Unknown) => ProtectionState::Unknown,
@@ -215,12 +215,12 @@ impl ProtectionTable {
 
     pub fn json(&self) -> Value {
         let to_json = |protection: Protection| {
-            let voters = self.states_of(protection).map(|(id, standing)| {
+            let voters = self.states_of(protection).map(|(id, status)| {
                 json!({
                     "id": id.0,
-                    "state": standing.force.name(),
-                    "reason": standing.reason,
-                    "remedy": standing.remedy,
+                    "state": status.state.name(),
+                    "reason": status.reason,
+                    "remedy": status.remedy,
                 })
             });
             json!({
@@ -242,12 +242,12 @@ impl QuorumView {
         voter: NodeId,
         protection: Protection,
     ) -> Option<ProtectionState> {
-        Some(self.standing_at(voter, protection)?.force)
+        Some(self.status_at(voter, protection)?.state)
     }
 
-    fn standing_at(&self, voter: NodeId, protection: Protection) -> Option<&ProtectionStatus> {
-        let mut standings = self.protections.get(&voter)?.iter();
-        standings.find(|standing| standing.protection == protection)
+    fn status_at(&self, voter: NodeId, protection: Protection) -> Option<&ProtectionStatus> {
+        let mut statuses = self.protections.get(&voter)?.iter();
+        statuses.find(|status| status.protection == protection)
     }
 
     pub(super) fn leader_has_protection(&self, protection: Protection) -> bool {
@@ -270,7 +270,7 @@ pub(super) fn finding(subject: &Subject<'_>) -> Option<Finding> {
 
     let table = ProtectionTable::from_quorum(quorum);
     let mut gaps = table.missing_protections();
-    gaps.retain(|gap| gap.shared_state.force != ProtectionState::Unknown);
+    gaps.retain(|gap| gap.shared_status.state != ProtectionState::Unknown);
     let more_suffix = if gaps.len() > 1 { ", and more" } else { "" };
     let text = format!("Not protected: {}{more_suffix}.", gaps.first()?.headline());
     let advice = "`kraftd protections` shows the reasons and the fixes.";

@@ -14,7 +14,7 @@ use kraftd_core::controller::security::authorize::{
 };
 use kraftd_core::image::{Acl, Acls, Broker, FoundPartition, Image, ScanPosition};
 use kraftd_core::types::log_end::Question;
-use kraftd_core::types::protection::{CheckResources, Sample, Terms, Trial};
+use kraftd_core::types::protection::{AccessTest, CheckResources, Sample, Terms};
 use kraftd_core::types::shell::word;
 use kraftd_core::types::{Offset, Principal};
 
@@ -28,7 +28,7 @@ const SAMPLED_TOPICS_MAX: usize = 8;
 const SCANNED_PARTITIONS_MAX: usize = 2_000;
 /// The maximum number of additional topics that an access test reads, one for each ACL resource
 /// pattern that may deny the controller. That many topics still fit into one query.
-pub const PATTERNS_PER_TRIAL_MAX: usize = 1_000;
+pub const PATTERNS_PER_TEST_MAX: usize = 1_000;
 /// Topic names with which to test whether a broker allows access if no ACL matches. The topics need
 /// not exist, because a broker checks the ACLs first. The names start with different characters, so
 /// a prefixed ACL matches at most one of them.
@@ -199,7 +199,7 @@ pub(super) fn hash_credentials(image: &Image, user: Option<&str>) -> Terms {
 /// and one for each ACL resource pattern that may deny the user. A pattern whose ACL hash is in
 /// `passed_terms` has passed an earlier test, and gets the lowest priority. `offset` is the last
 /// offset of the image.
-pub fn full_trial_sample(
+pub fn full_test_sample(
     image: &Image,
     offset: Offset,
     broker: &Broker,
@@ -230,7 +230,7 @@ pub fn full_trial_sample(
             continue;
         }
 
-        if describe_configs_topics.len() < PATTERNS_PER_TRIAL_MAX
+        if describe_configs_topics.len() < PATTERNS_PER_TEST_MAX
             && !may_describe_configs(acls, user, name)
         {
             describe_configs_topics.insert(name.to_owned());
@@ -242,7 +242,7 @@ pub fn full_trial_sample(
                 untested_partitions.push(partition);
             }
         }
-        if untested_partitions.len() == PATTERNS_PER_TRIAL_MAX {
+        if untested_partitions.len() == PATTERNS_PER_TEST_MAX {
             break;
         }
     }
@@ -250,7 +250,7 @@ pub fn full_trial_sample(
     let partitions_to_test = untested_partitions
         .into_iter()
         .chain(tested_partitions)
-        .take(PATTERNS_PER_TRIAL_MAX);
+        .take(PATTERNS_PER_TEST_MAX);
     let mut sample = build_test_sample(
         image,
         offset,
@@ -371,9 +371,11 @@ pub(super) struct PermissionAdvisor<'a> {
 /// and that this controller's own config does not allow it.
 pub(super) fn denies_without_acl<'a>(
     local_rules: Option<&AuthorizerRules>,
-    trials: impl Iterator<Item = &'a Trial>,
+    access_tests: impl Iterator<Item = &'a AccessTest>,
 ) -> bool {
-    let all_brokers_deny = trials.filter_map(|trial| trial.denies_unlisted).min();
+    let all_brokers_deny = access_tests
+        .filter_map(|access_test| access_test.denies_unlisted)
+        .min();
     all_brokers_deny == Some(true)
         && local_rules.is_none_or(|rules| !rules.allow_everyone_if_no_acl_found)
 }

@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kraftd_core::image::{Acls, Broker, FoundPartition, Image, TopicRef, TopicSet};
-use kraftd_core::types::protection::{Sample, Terms, Trial};
+use kraftd_core::types::protection::{AccessTest, Sample, Terms};
 use kraftd_core::types::{NodeId, Offset};
 
 use super::permissions::{
-    AclScope, PATTERNS_PER_TRIAL_MAX, TopicAclHasher, build_test_sample, hash_credentials,
+    AclScope, PATTERNS_PER_TEST_MAX, TopicAclHasher, build_test_sample, hash_credentials,
 };
 
 /// The topics that have the same ACLs, so that an access test on one of them counts for all.
@@ -83,13 +83,13 @@ impl AccessDoubts {
 
     /// Recomputes from `image` which credentials and ACLs need an access test. `user` must be the
     /// same as in earlier calls. Results about credentials or ACLs that no longer exist are removed
-    /// from `trials`, the access tests by broker id. Returns whether the set of needed tests has
-    /// changed.
+    /// from `access_tests`, the access tests by broker id. Returns whether the set of needed tests
+    /// has changed.
     pub fn update(
         &mut self,
         image: &Image,
         user: Option<&str>,
-        trials: &mut BTreeMap<NodeId, Trial>,
+        access_tests: &mut BTreeMap<NodeId, AccessTest>,
     ) -> bool {
         let mut changes = DoubtChanges::default();
         let credentials_hash = hash_credentials(image, user);
@@ -118,8 +118,8 @@ impl AccessDoubts {
 
         for terms in &changes.removed {
             self.unconfirmed_hashes.remove(terms);
-            for trial in trials.values_mut() {
-                trial.passed.remove(terms);
+            for access_test in access_tests.values_mut() {
+                access_test.passed.remove(terms);
             }
         }
         self.unconfirmed_hashes.extend(&changes.added);
@@ -236,7 +236,7 @@ impl AccessDoubts {
     /// leads, and one for each unconfirmed set of ACLs that can be tested there. `claimed_terms`
     /// has the ACL hashes that concurrent tests at other brokers already cover; this function adds
     /// the hashes that it chooses.
-    pub fn short_trial_sample(
+    pub fn short_test_sample(
         &mut self,
         image: &Image,
         offset: Offset,
@@ -246,7 +246,7 @@ impl AccessDoubts {
     ) -> Sample {
         let mut partitions_to_test = Vec::new();
         for terms in &self.unconfirmed_hashes {
-            if partitions_to_test.len() == PATTERNS_PER_TRIAL_MAX {
+            if partitions_to_test.len() == PATTERNS_PER_TEST_MAX {
                 break;
             }
             if let Some(partition) = self.test_partition_led_by(image, *terms, broker)
@@ -280,23 +280,24 @@ impl AccessDoubts {
     }
 
     /// Marks the credentials and ACLs that a finished access test has passed as confirmed. Also
-    /// removes from `trial` the results about credentials and ACLs that no longer need a test.
-    pub fn record_trial(&mut self, trial: &mut Trial) {
+    /// removes from `access_test` the results about credentials and ACLs that no longer need a
+    /// test.
+    pub fn record_test(&mut self, access_test: &mut AccessTest) {
         let needs_test = |terms: &Terms| {
             self.groups.contains_key(terms) || self.credentials_hash == Some(*terms)
         };
-        trial.passed.retain(needs_test);
-        for terms in &trial.passed {
+        access_test.passed.retain(needs_test);
+        for terms in &access_test.passed {
             self.unconfirmed_hashes.remove(terms);
         }
     }
 
     /// Recomputes which credentials and ACLs are unconfirmed, counting only the access tests in
-    /// `trials`. This iterates over all topic groups.
-    pub fn reset_to_trials(&mut self, trials: &BTreeMap<NodeId, Trial>) {
+    /// `access_tests`. This iterates over all topic groups.
+    pub fn reset_to_tests(&mut self, access_tests: &BTreeMap<NodeId, AccessTest>) {
         let unconfirmed_hashes = self
             .all_hashes()
-            .filter(|terms| !has_passed(trials, *terms));
+            .filter(|terms| !has_passed(access_tests, *terms));
         self.unconfirmed_hashes = unconfirmed_hashes.collect();
     }
 
@@ -306,22 +307,24 @@ impl AccessDoubts {
         self.groups.keys().chain(&self.credentials_hash).copied()
     }
 
-    /// What has not passed any of the access tests in `trials` yet. An item is the name of a topic
-    /// for each untested set of ACLs, or `None` for untested credentials.
+    /// What has not passed any of the access tests in `access_tests` yet. An item is the name of a
+    /// topic for each untested set of ACLs, or `None` for untested credentials.
     pub fn untested_access<'a>(
         &'a self,
-        trials: &'a BTreeMap<NodeId, Trial>,
+        access_tests: &'a BTreeMap<NodeId, AccessTest>,
     ) -> impl Iterator<Item = Option<&'a str>> {
         let unconfirmed_hashes = self
             .unconfirmed_hashes
             .iter()
-            .filter(|terms| !has_passed(trials, **terms));
+            .filter(|terms| !has_passed(access_tests, **terms));
         unconfirmed_hashes.map(|terms| Some(&*self.groups.get(terms)?.test_topic_name))
     }
 }
 
-fn has_passed(trials: &BTreeMap<NodeId, Trial>, terms: Terms) -> bool {
-    trials.values().any(|trial| trial.passed.contains(&terms))
+fn has_passed(access_tests: &BTreeMap<NodeId, AccessTest>, terms: Terms) -> bool {
+    access_tests
+        .values()
+        .any(|access_test| access_test.passed.contains(&terms))
 }
 
 fn has_leader(topic: TopicRef<'_>) -> bool {

@@ -309,7 +309,7 @@ fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy>
     let sick_diagnoses = subject.quorum().diagnoses();
     let sick_leader = sick_diagnoses
         .get(&NodeId(state.leader()))
-        .filter(|diagnosis| diagnosis.illness.is_grave());
+        .filter(|sick_broker| sick_broker.sick_reason.needs_failover());
     let out_of_sync_ids = state
         .replicas()
         .iter()
@@ -319,7 +319,7 @@ fn remedies(subject: &Subject<'_>, partition: FoundPartition<'_>) -> Vec<Remedy>
     // unreachable leader. Waiting helps in neither case.
     let mut actions = Vec::from_iter(out_of_sync_ids.map(|&id| {
         match (recovery_action(subject, state, id), sick_leader) {
-            (Action::WaitFor(_), Some(diagnosis)) => Action::Inspect(diagnosis.broker),
+            (Action::WaitFor(_), Some(sick_broker)) => Action::Inspect(sick_broker.broker),
             _ if sick_diagnoses.contains_key(&NodeId(id)) => Action::Inspect(NodeId(id)),
             (action, _) => action,
         }

@@ -135,10 +135,10 @@ pub(super) fn partitions_objection(
 fn advice_for_awaited_broker(evidence: Evidence<'_>, id: NodeId) -> String {
     // A follower cannot catch up while its leader is unreachable. Then the leader needs the repair.
     let mut diagnoses = evidence.quorum().diagnoses().into_values();
-    let unreachable_leader = diagnoses.find(|diagnosis| {
-        diagnosis.illness == SickReason::Unreachable && diagnosis.peers.contains(&id)
+    let unreachable_leader = diagnoses.find(|sick_broker| {
+        sick_broker.sick_reason == SickReason::Unreachable && sick_broker.peers.contains(&id)
     });
-    let culprit_id = unreachable_leader.map_or(id, |diagnosis| diagnosis.broker);
+    let culprit_id = unreachable_leader.map_or(id, |sick_broker| sick_broker.broker);
     if evidence
         .quorum()
         .sick_broker_ids(evidence.image)
@@ -482,11 +482,11 @@ pub(super) fn approval_lines(
     // Do not call a leader sick if a reassignment may saturate its network: that can make a healthy
     // leader look unreachable.
     let diagnoses = quorum.diagnoses().into_values();
-    let sick_diagnoses =
-        diagnoses.filter(|diagnosis| !evidence.facts.may_be_saturated(evidence.image, diagnosis));
-    for diagnosis in sick_diagnoses {
-        if diagnosis.illness.is_grave() && nodes.contains(&diagnosis.broker) {
-            lines.push(sick_broker_line(&diagnosis));
+    let sick_diagnoses = diagnoses
+        .filter(|sick_broker| !evidence.facts.may_be_saturated(evidence.image, sick_broker));
+    for sick_broker in sick_diagnoses {
+        if sick_broker.sick_reason.needs_failover() && nodes.contains(&sick_broker.broker) {
+            lines.push(sick_broker_line(&sick_broker));
         }
     }
 
@@ -504,22 +504,22 @@ pub(super) fn approval_lines(
 }
 
 /// Says that a broker that is to stop is sick, and how to stop it.
-fn sick_broker_line(diagnosis: &SickBroker) -> String {
-    let id = diagnosis.broker;
-    let illness = diagnosis.illness.name();
-    let signal_advice = match diagnosis.illness {
+fn sick_broker_line(sick_broker: &SickBroker) -> String {
+    let id = sick_broker.broker;
+    let sick_reason = sick_broker.sick_reason.name();
+    let signal_advice = match sick_broker.sick_reason {
         SickReason::Hung => " Use SIGKILL: SIGTERM may never finish.",
         _ => "",
     };
 
     // A diagnosis has no peers if the controller keeps the broker fenced. Such a broker holds up no
     // replication, so stopping it fixes nothing.
-    let fix_remark = if diagnosis.peers.is_empty() {
+    let fix_remark = if sick_broker.peers.is_empty() {
         ""
     } else {
         ", so stopping it is the fix"
     };
-    format!("Broker {id} is {illness}{fix_remark}.{signal_advice}")
+    format!("Broker {id} is {sick_reason}{fix_remark}.{signal_advice}")
 }
 
 /// Warns of what else can fail while `nodes` are down. These risks are too distant to change the

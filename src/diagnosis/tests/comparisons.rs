@@ -1,6 +1,6 @@
 //! How comparisons have ended, and for whom they wait.
 
-use kraftd_core::records::comparison::ComparisonOutcome::{self, *};
+use kraftd_core::records::comparison::ReplicaResult::{self, *};
 use kraftd_core::records::comparison::{Compared, Comparison};
 use kraftd_core::types::holes::Veto;
 use kraftd_core::types::{BrokerNote, NodeId, Note, NoteKind, PartitionId};
@@ -15,21 +15,21 @@ fn cluster() -> Cluster {
 }
 
 impl Cluster {
-    fn compare(&mut self, partition: i32, standings: [ComparisonOutcome; 3]) {
-        self.compare_with_veto(partition, standings, None);
+    fn compare(&mut self, partition: i32, results: [ReplicaResult; 3]) {
+        self.compare_with_veto(partition, results, None);
     }
 
     /// `veto` is that of the third replica.
     fn compare_with_veto(
         &mut self,
         partition: i32,
-        standings: [ComparisonOutcome; 3],
+        results: [ReplicaResult; 3],
         veto: Option<Veto>,
     ) {
-        let replicas = (1..).zip(standings).map(|(broker, standing)| Compared {
+        let replicas = (1..).zip(results).map(|(broker, result)| Compared {
             broker,
-            end: (!matches!(standing, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
-            standing,
+            end: (!matches!(result, Silent | Down | Skipped)).then_some(50 * i64::from(broker)),
+            result,
             veto: if broker == 3 { veto } else { None },
         });
         let ended = Comparison {
@@ -113,7 +113,7 @@ fn loss_names_topics_that_seem_empty_last_and_as_such() {
         let replicas = (1..).zip(ends).map(|(broker, end)| Compared {
             broker,
             end,
-            standing: if end.is_some() { Answered } else { Down },
+            result: if end.is_some() { Answered } else { Down },
             veto: None,
         });
         let ended = Comparison {

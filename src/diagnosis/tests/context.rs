@@ -201,12 +201,12 @@ fn start_of_a_broker_has_a_time_limit() {
 #[test]
 fn leader_that_a_reassignment_copies_from_is_not_called_unreachable() {
     let mut cluster = Cluster::settled();
-    let diagnosis = SickBroker {
+    let sick_broker = SickBroker {
         broker: NodeId(1),
-        illness: SickReason::Unreachable,
+        sick_reason: SickReason::Unreachable,
         peers: vec![NodeId(2), NodeId(3)],
     };
-    cluster.facts.quorum.broker_notes.push(diagnosis.note());
+    cluster.facts.quorum.broker_notes.push(sick_broker.note());
     cluster.topic("archive", &[&[1]]);
     assert!(cluster.finding("broker-sick").text.contains("unreachable"));
 
@@ -256,12 +256,12 @@ fn leader_that_a_reassignment_copies_from_is_not_called_unreachable() {
 #[test]
 fn stall_of_a_throttled_follower_in_the_isr_gets_no_lower_throttle() {
     let mut cluster = Cluster::settled();
-    let diagnosis = SickBroker {
+    let sick_broker = SickBroker {
         broker: NodeId(3),
-        illness: SickReason::Lagging,
+        sick_reason: SickReason::Lagging,
         peers: vec![NodeId(2)],
     };
-    cluster.facts.quorum.broker_notes.push(diagnosis.note());
+    cluster.facts.quorum.broker_notes.push(sick_broker.note());
     cluster.topic("archive", &[&[1]]);
     cluster.reassign("archive", &[1, 3], 3);
     cluster.set(configs::BROKER, "3", THROTTLE_RATE_KEYS[1], "1000");
@@ -279,12 +279,12 @@ fn stall_of_a_throttled_follower_in_the_isr_gets_no_lower_throttle() {
 #[test]
 fn throttle_of_a_broker_overrides_the_cluster_default() {
     let mut cluster = Cluster::settled();
-    let diagnosis = SickBroker {
+    let sick_broker = SickBroker {
         broker: NodeId(3),
-        illness: SickReason::Lagging,
+        sick_reason: SickReason::Lagging,
         peers: vec![NodeId(2)],
     };
-    cluster.facts.quorum.broker_notes.push(diagnosis.note());
+    cluster.facts.quorum.broker_notes.push(sick_broker.note());
     cluster.topic("archive", &[&[1]]);
     cluster.reassign("archive", &[1, 3], 3);
     cluster.set(configs::TOPIC, "t", THROTTLED_REPLICAS_KEYS[1], "0:3");

@@ -42,7 +42,7 @@ fn remove(need: Need, facts: &mut ClusterFacts, timeline: &mut Timeline) {
             ) = Default::default();
         }),
         Need::ControllerLists => facts.address_tests.clear(),
-        Need::InForce => at_brokers(facts, |own| own.config_differences = Fact::default()),
+        Need::Effective => at_brokers(facts, |own| own.config_differences = Fact::default()),
         Need::Entrance => at_brokers(facts, |own| {
             (own.new_connection, own.disks) = Default::default()
         }),

@@ -10,14 +10,14 @@ use kraftd_core::keys::BROKER_CLIENT_CONFIG;
 use kraftd_core::records::{RemoveAccessControlEntryRecord, RemoveTopicRecord, TopicRecord};
 use kraftd_core::types::log_end::QueryFailure;
 use kraftd_core::types::protection::{
-    CheckResources, Obstacle, Protection, ProtectionState, Trial,
+    AccessTest, CheckResources, Obstacle, Protection, ProtectionState,
 };
 use kraftd_core::types::{BrokerNote, NoteKind, SplitMix};
 
 use super::*;
 use crate::protections::ProtectionTable;
 use crate::protections::judge::ProtectionEvidence;
-use crate::protections::permissions::full_trial_sample;
+use crate::protections::permissions::full_test_sample;
 use crate::protections::unverified_permissions::AccessDoubts;
 
 /// Each entry is `USER+NAME` to allow everything, or `USER-NAME` to deny it. A name with a dot at
@@ -47,12 +47,12 @@ fn with_acls(entries: &str) -> Cluster {
 fn remedy(acls: &str, what: &str, keys: &str) -> String {
     let (cluster, keys) = (with_acls(acls), Vec::from_iter(keys.split(' ')));
     let topics = Vec::from_iter(what.split(' ').map(str::to_owned));
-    let trial = |key: &str| Trial {
+    let access_test = |key: &str| AccessTest {
         has_read: Some(true),
         shows_disks: Some(what != "cluster"),
         obstacle: (what != "cluster").then(|| Obstacle::NoDescribe(topics.clone())),
         denies_unlisted: (key != "?").then_some(key == "off"),
-        ..Trial::default()
+        ..AccessTest::default()
     };
     let means = ProtectionEvidence {
         policy: ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum),
@@ -61,13 +61,16 @@ fn remedy(acls: &str, what: &str, keys: &str) -> String {
             allow_everyone_if_no_acl_found: keys[2] == "on",
             ..AuthorizerRules::default()
         }),
-        trials: &BTreeMap::from([(NodeId(1), trial(keys[0])), (NodeId(2), trial(keys[1]))]),
+        access_tests: &BTreeMap::from([
+            (NodeId(1), access_test(keys[0])),
+            (NodeId(2), access_test(keys[1])),
+        ]),
         doubts: &AccessDoubts::default(),
         brokers_without_directory_ids: &[],
         exemption: None,
     };
-    let standing = means.standings().remove(Protection::OutageReport as usize);
-    standing.remedy
+    let status = means.statuses().remove(Protection::OutageReport as usize);
+    status.remedy
 }
 
 #[test]
@@ -124,7 +127,7 @@ fn one_result_names_all_missing_acls() {
     ] {
         let table = table_after(
             &cluster,
-            Trial {
+            AccessTest {
                 obstacle: Some(obstacle),
                 shows_settings: Some(false),
                 further_denied_reads: topics.clone(),
@@ -133,12 +136,12 @@ fn one_result_names_all_missing_acls() {
                     group: Some("kraftd-probe-trial"),
                 }),
                 denies_unlisted: Some(true),
-                ..Trial::default()
+                ..AccessTest::default()
             },
         );
 
         let gaps = table.missing_protections();
-        let lines = gaps.iter().flat_map(|gap| gap.shared_state.remedy.lines());
+        let lines = gaps.iter().flat_map(|gap| gap.shared_status.remedy.lines());
         let options =
             BTreeSet::from_iter(lines.filter_map(|line| line.split("--operation ").last()));
         let expected = [
@@ -180,7 +183,7 @@ fn trial_reads_a_topic_of_each_pattern_that_may_deny() {
     }
     let broker = cluster.image.broker(NodeId(1)).unwrap();
     for (user, expected) in [(Some("k"), "own team"), (None, "granted own team")] {
-        let sample = full_trial_sample(&cluster.image, cluster.end, broker, user, &[].into());
+        let sample = full_test_sample(&cluster.image, cluster.end, broker, user, &[].into());
         let names = sample.partitions.iter().map(|queried| &*queried.topic);
         let listed = names.filter(|name| !name.starts_with("open"));
         let stems = Vec::from_iter(listed.filter_map(|name| name.split('.').next()));
@@ -189,24 +192,24 @@ fn trial_reads_a_topic_of_each_pattern_that_may_deny() {
     }
 }
 
-/// The protections after both brokers have had this trial.
-fn table_after(cluster: &Cluster, trial: Trial) -> ProtectionTable {
-    let trial = Trial {
+/// The protections after both brokers have had this access test.
+fn table_after(cluster: &Cluster, access_test: AccessTest) -> ProtectionTable {
+    let access_test = AccessTest {
         has_open_port: Some(true),
         has_read: Some(true),
         shows_disks: Some(true),
-        ..trial
+        ..access_test
     };
     let means = ProtectionEvidence {
         policy: ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
-        trials: &BTreeMap::from([(NodeId(1), trial.clone()), (NodeId(2), trial)]),
+        access_tests: &BTreeMap::from([(NodeId(1), access_test.clone()), (NodeId(2), access_test)]),
         doubts: &AccessDoubts::default(),
         brokers_without_directory_ids: &[],
         exemption: None,
     };
-    ProtectionTable::for_one_voter(NodeId(11), means.standings())
+    ProtectionTable::for_one_voter(NodeId(11), means.statuses())
 }
 
 #[test]
@@ -228,16 +231,16 @@ fn missing_permissions_of_checks_get_advice_that_locks_no_client_out() {
             topics: vec!["t.a".to_owned()],
             group: Some("kraftd-probe-trial"),
         };
-        let trial = Trial {
+        let access_test = AccessTest {
             denied_to_checks: Some(denied),
             denies_unlisted,
-            ..Trial::default()
+            ..AccessTest::default()
         };
 
-        let table = table_after(&with_topics(acls, "t.a"), trial);
+        let table = table_after(&with_topics(acls, "t.a"), access_test);
         assert_eq!(table.overall_state(), ProtectionState::Off, "{acls}");
 
-        let remedy = &table.missing_protections()[0].shared_state.remedy;
+        let remedy = &table.missing_protections()[0].shared_status.remedy;
         let mut lines = remedy.lines();
         if let Some(expected) = for_topic {
             assert!(lines.next().unwrap().contains(expected), "{acls}: {remedy}");
@@ -251,7 +254,7 @@ fn trial_queries_the_configs_of_each_pattern_that_may_deny() {
     let cluster = with_topics("x+own k+granted x+team.", "own granted team.a team.b");
     let broker = cluster.image.broker(NodeId(1)).unwrap();
 
-    let sample = full_trial_sample(&cluster.image, cluster.end, broker, Some("k"), &[].into());
+    let sample = full_test_sample(&cluster.image, cluster.end, broker, Some("k"), &[].into());
     let topics = sample.check_resources.unwrap().topics;
     let stems = topics.iter().filter_map(|name| name.split('.').next());
     assert_eq!(Vec::from_iter(stems), ["own", "team"]);
@@ -260,44 +263,47 @@ fn trial_queries_the_configs_of_each_pattern_that_may_deny() {
 #[test]
 fn expired_broker_certificate_is_not_blamed_on_the_client_config() {
     let failure = QueryFailure::BrokerCertificate("it has expired".to_owned());
-    let trial = Trial {
+    let access_test = AccessTest {
         obstacle: Some(Obstacle::Query(failure)),
-        ..Trial::default()
+        ..AccessTest::default()
     };
 
-    let table = table_after(&with_acls(""), trial);
-    let remedy = &table.missing_protections()[0].shared_state.remedy;
+    let table = table_after(&with_acls(""), access_test);
+    let remedy = &table.missing_protections()[0].shared_status.remedy;
     assert!(remedy.contains("of the broker a certificate"), "{remedy}");
     assert!(!remedy.contains(BROKER_CLIENT_CONFIG), "{remedy}");
 }
 
-/// Broker 1 allows all that a further trial reads.
-fn pass(cluster: &Cluster, trial: &mut Trial) {
+/// Broker 1 allows all that a further access test reads.
+fn pass(cluster: &Cluster, access_test: &mut AccessTest) {
     let broker = cluster.image.broker(NodeId(1)).unwrap();
-    let sample = full_trial_sample(
+    let sample = full_test_sample(
         &cluster.image,
         cluster.end,
         broker,
         Some("k"),
-        &trial.passed,
+        &access_test.passed,
     );
-    trial
+    access_test
         .passed
         .extend(sample.terms.into_iter().chain([sample.login]));
-    trial.has_read = Some(true);
+    access_test.has_read = Some(true);
 }
 
-fn best_copy(cluster: &Cluster, trial: &Trial) -> ProtectionState {
+fn best_copy(cluster: &Cluster, access_test: &AccessTest) -> ProtectionState {
     let means = ProtectionEvidence {
         policy: ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum),
         user: Some("k"),
         authorizer: None,
-        trials: &BTreeMap::from([(NodeId(1), trial.clone()), (NodeId(2), Trial::default())]),
+        access_tests: &BTreeMap::from([
+            (NodeId(1), access_test.clone()),
+            (NodeId(2), AccessTest::default()),
+        ]),
         doubts: &AccessDoubts::of(&cluster.image, Some("k")),
         brokers_without_directory_ids: &[],
         exemption: None,
     };
-    means.standings()[Protection::BestCopy as usize].force
+    means.statuses()[Protection::BestCopy as usize].state
 }
 
 fn with_topics(acls: &str, topics: &str) -> Cluster {
@@ -322,13 +328,17 @@ fn trial_is_no_evidence_for_acls_that_it_has_not_met() {
         ("", "x+u.", "b", ProtectionState::On),
         ("k+*", "k+* x+a", "b", ProtectionState::On),
     ] {
-        let mut trial = Trial::default();
-        pass(&with_topics(before, "a t.a"), &mut trial);
+        let mut access_test = AccessTest::default();
+        pass(&with_topics(before, "a t.a"), &mut access_test);
         let cluster = with_topics(after, &format!("a t.a {new_topic}"));
-        assert_eq!(best_copy(&cluster, &trial), expected, "{before} to {after}");
-        pass(&cluster, &mut trial);
         assert_eq!(
-            best_copy(&cluster, &trial),
+            best_copy(&cluster, &access_test),
+            expected,
+            "{before} to {after}"
+        );
+        pass(&cluster, &mut access_test);
+        assert_eq!(
+            best_copy(&cluster, &access_test),
             ProtectionState::On,
             "{before} to {after}"
         );
@@ -336,17 +346,17 @@ fn trial_is_no_evidence_for_acls_that_it_has_not_met() {
 }
 
 #[test]
-fn topic_that_a_trial_omits_is_unknown_until_a_later_one() {
+fn topic_that_a_test_omits_is_unknown_until_a_later_one() {
     let all = |start| String::from_iter((0..1_020).map(|number| format!("{start}t{number} ")));
-    let (mut cluster, mut trial) = (with_topics(&all("x+"), &all("")), Trial::default());
+    let (mut cluster, mut access_test) = (with_topics(&all("x+"), &all("")), AccessTest::default());
     for expected in [ProtectionState::Unknown, ProtectionState::On] {
-        pass(&cluster, &mut trial);
-        assert_eq!(best_copy(&cluster, &trial), expected);
+        pass(&cluster, &mut access_test);
+        assert_eq!(best_copy(&cluster, &access_test), expected);
     }
     cluster.topic("offline", &[&[1, 2]]);
     cluster.take_offline("offline", &[1], 1);
-    pass(&cluster, &mut trial);
-    assert_eq!(best_copy(&cluster, &trial), ProtectionState::Unknown);
+    pass(&cluster, &mut access_test);
+    assert_eq!(best_copy(&cluster, &access_test), ProtectionState::Unknown);
 }
 
 #[test]
@@ -366,7 +376,7 @@ fn updated_doubts_equal_fresh_ones() {
     let all = with_acls("k+a k-b x+a x+* k+t. x-t. k-t.a x+u k+kafka-cluster");
     let acls = Vec::from_iter(all.image.acls().by_id().iter());
     let (mut cluster, mut doubts) = (with_acls(""), AccessDoubts::default());
-    let (mut rng, mut trials) = (SplitMix::new(1), BTreeMap::new());
+    let (mut rng, mut access_tests) = (SplitMix::new(1), BTreeMap::new());
     for step in 0..3_000 {
         let before = BTreeSet::from_iter(doubts.all_hashes());
         for _ in 0..=rng.below(2) {
@@ -394,7 +404,7 @@ fn updated_doubts_equal_fresh_ones() {
                 }
             }
         }
-        let has_changed = doubts.update(&cluster.image, Some("k"), &mut trials);
+        let has_changed = doubts.update(&cluster.image, Some("k"), &mut access_tests);
         let fresh = BTreeSet::from_iter(AccessDoubts::of(&cluster.image, Some("k")).all_hashes());
         assert_eq!(
             BTreeSet::from_iter(doubts.all_hashes()),
@@ -402,7 +412,7 @@ fn updated_doubts_equal_fresh_ones() {
             "step {step}"
         );
         assert_eq!(has_changed, fresh != before, "step {step}");
-        let examples = Vec::from_iter(doubts.untested_access(&trials).flatten());
+        let examples = Vec::from_iter(doubts.untested_access(&access_tests).flatten());
         assert_eq!(examples.len() + 1, fresh.len(), "step {step}");
         let exists = |name: &&str| cluster.image.topic_by_name(name).is_some();
         assert!(examples.iter().all(exists), "step {step}");

@@ -11,7 +11,7 @@ use kraftd_core::keys::{
 };
 use kraftd_core::types::BrokerNote;
 use kraftd_core::types::log_end::QueryFailure;
-use kraftd_core::types::protection::{Obstacle, ProtectionState, ProtectionStatus, Trial};
+use kraftd_core::types::protection::{AccessTest, Obstacle, ProtectionState, ProtectionStatus};
 
 use super::*;
 use crate::protections::ProtectionTable;
@@ -19,45 +19,45 @@ use crate::protections::exemption::CrashDetectionExemption;
 use crate::protections::judge::ProtectionEvidence;
 use crate::protections::unverified_permissions::AccessDoubts;
 
-fn passed() -> Trial {
-    Trial {
+fn passed() -> AccessTest {
+    AccessTest {
         has_open_port: Some(true),
         has_read: Some(true),
         shows_disks: Some(true),
-        ..Trial::default()
+        ..AccessTest::default()
     }
 }
 
-/// Broker 1 has passed its trial.
-fn standings(cluster: &Cluster, second: Option<Trial>) -> Vec<ProtectionStatus> {
+/// Broker 1 has passed its access test.
+fn statuses(cluster: &Cluster, second: Option<AccessTest>) -> Vec<ProtectionStatus> {
     let others = [(NodeId(1), passed()), (NodeId(3), passed())];
-    let trials = BTreeMap::from_iter(others.into_iter().chain(Some(NodeId(2)).zip(second)));
+    let access_tests = BTreeMap::from_iter(others.into_iter().chain(Some(NodeId(2)).zip(second)));
     let policy = ProtectionPolicy::resolve(&cluster.image, &cluster.facts.quorum);
     ProtectionEvidence {
         policy,
         user: None,
         authorizer: None,
-        trials: &trials,
+        access_tests: &access_tests,
         doubts: &AccessDoubts::default(),
         brokers_without_directory_ids: &[],
         exemption: CrashDetectionExemption::find(|| cluster.image.clone(), &Settings::default())
             .as_ref(),
     }
-    .standings()
+    .statuses()
 }
 
 fn states(all: &[ProtectionStatus]) -> String {
-    Vec::from_iter(all[..6].iter().map(|standing| standing.force.name())).join(" ")
+    Vec::from_iter(all[..6].iter().map(|status| status.state.name())).join(" ")
 }
 
 #[test]
 fn each_obstacle_turns_off_only_what_needs_it() {
-    let blocked = |obstacle| Trial {
+    let blocked = |obstacle| AccessTest {
         obstacle: Some(obstacle),
         ..passed()
     };
     let rejected = Obstacle::Query(QueryFailure::Rejected("wrong password".into()));
-    for (trial, expected) in [
+    for (access_test, expected) in [
         (Some(passed()), "on on on on on unused"),
         (None, "unknown unknown on unknown unknown unused"),
         (
@@ -74,28 +74,31 @@ fn each_obstacle_turns_off_only_what_needs_it() {
             "off on on off on unused",
         ),
         (
-            Some(Trial {
+            Some(AccessTest {
                 shows_disks: Some(false),
                 ..passed()
             }),
             "off on on on off unused",
         ),
         (
-            Some(Trial {
+            Some(AccessTest {
                 shows_disks: None,
                 ..passed()
             }),
             "on on on on unknown unused",
         ),
         (
-            Some(Trial {
+            Some(AccessTest {
                 has_open_port: Some(false),
                 ..passed()
             }),
             "on off on on on unused",
         ),
     ] {
-        assert_eq!(states(&standings(&Cluster::new("--"), trial)), expected);
+        assert_eq!(
+            states(&statuses(&Cluster::new("--"), access_test)),
+            expected
+        );
     }
     for (key, value, expected) in [
         (COMPARE_MS, "0", "off on on off off unused"),
@@ -106,19 +109,19 @@ fn each_obstacle_turns_off_only_what_needs_it() {
     ] {
         let mut cluster = Cluster::new("--");
         cluster.set(configs::BROKER, "", key, value);
-        assert_eq!(states(&standings(&cluster, Some(passed()))), expected);
+        assert_eq!(states(&statuses(&cluster, Some(passed()))), expected);
     }
 }
 
 #[test]
 fn standby_without_a_protection_counts_but_a_silent_one_is_no_alarm() {
     let mut cluster = Cluster::new("--");
-    let whole = standings(&cluster, Some(passed()));
-    let denied = Trial {
+    let whole = statuses(&cluster, Some(passed()));
+    let denied = AccessTest {
         obstacle: Some(Obstacle::NoRead(vec!["t".into()])),
         ..passed()
     };
-    let blind = standings(&cluster, Some(denied));
+    let blind = statuses(&cluster, Some(denied));
     cluster.facts.quorum.voters = vec![member(11, 0), member(12, 0)];
     cluster
         .facts
@@ -152,10 +155,10 @@ fn standby_without_a_protection_counts_but_a_silent_one_is_no_alarm() {
     assert_eq!(line(&cluster), (ProtectionState::Off, String::new()));
 }
 
-fn without_access() -> Trial {
-    Trial {
+fn without_access() -> AccessTest {
+    AccessTest {
         obstacle: Some(Obstacle::NoListener),
-        ..Trial::default()
+        ..AccessTest::default()
     }
 }
 
@@ -171,7 +174,7 @@ fn opted_out(lines: &[(&str, &str)]) -> Cluster {
 #[test]
 fn java_mode_expects_only_what_a_further_key_asks_for() {
     let login = [(BROKER_CLIENT_LISTENER, "CLIENT")];
-    for (lines, trial, expected) in [
+    for (lines, access_test, expected) in [
         (&[][..], passed(), "unused unused unused on on unused"),
         (
             &[],
@@ -210,7 +213,7 @@ fn java_mode_expects_only_what_a_further_key_asks_for() {
         ),
     ] {
         assert_eq!(
-            states(&standings(&opted_out(lines), Some(trial))),
+            states(&statuses(&opted_out(lines), Some(access_test))),
             expected,
             "{lines:?}"
         );
@@ -219,9 +222,9 @@ fn java_mode_expects_only_what_a_further_key_asks_for() {
 
 #[test]
 fn java_mode_is_no_finding_unless_the_voters_differ() {
-    let blind = standings(&opted_out(&[]), Some(without_access()));
-    let seeing = standings(&opted_out(&[]), Some(passed()));
-    let protecting = standings(&Cluster::new("--"), Some(passed()));
+    let blind = statuses(&opted_out(&[]), Some(without_access()));
+    let seeing = statuses(&opted_out(&[]), Some(passed()));
+    let protecting = statuses(&Cluster::new("--"), Some(passed()));
     for (second, is_java, expected) in [
         (Some(&blind), false, ProtectionState::Unused),
         (Some(&seeing), false, ProtectionState::Unused),
@@ -267,11 +270,11 @@ fn exempt_brokers_are_named_without_a_gap() {
         cluster.set(configs::TOPIC, name, UNCLEAN_ELECTION_CONFIG, "true");
     }
     let table = |cluster: &Cluster| {
-        ProtectionTable::for_one_voter(NodeId(11), standings(cluster, Some(passed())))
+        ProtectionTable::for_one_voter(NodeId(11), statuses(cluster, Some(passed())))
     };
     assert_eq!(table(&cluster).overall_state(), ProtectionState::On);
     let reason = table(&cluster).limited_protections()[0]
-        .shared_state
+        .shared_status
         .reason
         .clone();
     assert!(
@@ -318,9 +321,9 @@ fn topics_in_which_one_replica_would_acknowledge_alone_are_named() {
         cluster.set(configs::TOPIC, name, MIN_ISR, min_isr);
     }
     let reasons = |cluster: &Cluster| {
-        let table = ProtectionTable::for_one_voter(NodeId(11), standings(cluster, Some(passed())));
+        let table = ProtectionTable::for_one_voter(NodeId(11), statuses(cluster, Some(passed())));
         let limited = table.limited_protections();
-        String::from_iter(limited.iter().map(|gap| gap.shared_state.reason.as_str()))
+        String::from_iter(limited.iter().map(|gap| gap.shared_status.reason.as_str()))
     };
 
     let reason = reasons(&cluster);

@@ -20,11 +20,11 @@ fn three() -> Cluster {
 }
 
 impl Cluster {
-    fn with(mut self, id: i32, illness: SickReason, peers: &[i32]) -> Self {
+    fn with(mut self, id: i32, sick_reason: SickReason, peers: &[i32]) -> Self {
         let (broker, peers) = (NodeId(id), peers.iter().copied().map(NodeId).collect());
         let it = SickBroker {
             broker,
-            illness,
+            sick_reason,
             peers,
         };
         self.facts.quorum.broker_notes.push(it.note());
@@ -56,20 +56,20 @@ impl Cluster {
 
 #[test]
 fn each_verdict_has_its_partitions_and_its_cure() {
-    for (illness, cure) in [
+    for (sick_reason, cure) in [
         (Hung, "a-0 b-0 c-0 stop-broker"),
         (Unreachable, "a-0 stop-broker"),
         (Lagging, "b-0 inspect-broker"),
         (Outdated, "inspect-broker"),
         (Unknown, "b-0 inspect-broker inspect-broker"),
     ] {
-        let cluster = three().with(1, illness, &[2]);
+        let cluster = three().with(1, sick_reason, &[2]);
         assert_eq!(cluster.cure(), cure);
         assert_eq!(cluster.brief(question(&[1])), "yes noReserve []");
         assert_eq!(cluster.brief(question(&[2])), "no stopsWrites [1]");
         assert!(cluster.brief(question(&[1, 2])).starts_with("no"));
         let severity = cluster.verdict(Scope::Topic("c")).severity;
-        assert_eq!(severity == Severity::Healthy, illness != Hung);
+        assert_eq!(severity == Severity::Healthy, sick_reason != Hung);
     }
 }
 
@@ -140,20 +140,20 @@ fn lone_unreachable_leader_stops_only_without_writes() {
 
 #[test]
 fn stop_is_no_cure_if_the_other_replicas_may_lack_messages() {
-    for (illness, isr, min_isr, is_third_down) in [
+    for (sick_reason, isr, min_isr, is_third_down) in [
         (Unreachable, &[1, 2, 3][..], "1", false),
         (Unreachable, &[1], "2", true),
         (Hung, &[1], "1", false),
         (Hung, &[1], "2", true),
     ] {
-        let mut cluster = three().with(1, illness, &[2, 3]);
+        let mut cluster = three().with(1, sick_reason, &[2, 3]);
         cluster.isr("a", isr);
         cluster.set(configs::TOPIC, "a", MIN_ISR, min_isr);
         cluster.change_broker(3, is_third_down.into(), 0);
         let answer = cluster.brief(question(&[1]));
         assert!(
             answer.starts_with("no goesOffline"),
-            "{illness:?}: {answer}"
+            "{sick_reason:?}: {answer}"
         );
         assert!(
             !cluster
@@ -249,7 +249,10 @@ fn watch(cluster: &Cluster, behind: &str, brokers: &str) -> (u64, Vec<(i32, Sick
     }
     (
         rounds,
-        found.iter().map(|it| (it.broker.0, it.illness)).collect(),
+        found
+            .iter()
+            .map(|it| (it.broker.0, it.sick_reason))
+            .collect(),
     )
 }
 

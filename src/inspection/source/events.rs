@@ -11,7 +11,7 @@ use kraftd_core::types::Offset;
 use kraftd_storage::named::NamedPath;
 use kraftd_storage::reader::{Replay, Target, read_ahead};
 
-use super::past::{self, At, Past, Start};
+use super::past::{self, At, ReplayedImage, Start};
 use crate::inspection::history::feed::{Event, Feed, is_needed};
 
 /// The part of a log to read. The default is everything.
@@ -47,7 +47,7 @@ pub struct History {
     /// Where the history begins. `None` for a source without records.
     pub start: Option<Start>,
     /// The state at the end of the source; with [`Span::topic`], only what is about that topic.
-    pub end: Past,
+    pub end: ReplayedImage,
 }
 
 /// Gets the events of each batch of the log, even if there are none, and can end the reading.

@@ -33,7 +33,7 @@ use tokio::time::Instant;
 
 use super::activity::Activity;
 use super::recent::Recent;
-use super::refreshed::Refreshed;
+use super::refreshed::RefreshedValue;
 
 /// The age at which the measurements of the brokers count as missing. They are renewed each second,
 /// unless the measuring thread is blocked.
@@ -66,9 +66,9 @@ pub struct Live {
     broker_pool: ArcSwap<Weak<Pool>>,
     report: ArcSwap<NodeReport>,
     credentials: ArcSwap<CredentialReport>,
-    voters: Refreshed<BTreeMap<NodeId, VoterQueryResult>>,
+    voters: RefreshedValue<BTreeMap<NodeId, VoterQueryResult>>,
     address_tests: ArcSwap<AddressTests>,
-    source: Refreshed<Source>,
+    source: RefreshedValue<Source>,
     protections: ArcSwapOption<CheckedProtections>,
 }
 
@@ -76,7 +76,7 @@ pub struct Live {
 /// [`PROTECTIONS`] at the time of the check.
 #[derive(Debug)]
 struct CheckedProtections {
-    standings: Arc<[ProtectionStatus]>,
+    statuses: Arc<[ProtectionStatus]>,
     mode: Option<String>,
 }
 
@@ -98,9 +98,9 @@ impl Live {
             broker_pool: ArcSwap::default(),
             report: ArcSwap::default(),
             credentials: ArcSwap::default(),
-            voters: Refreshed::default(),
+            voters: RefreshedValue::default(),
             address_tests: ArcSwap::default(),
-            source: Refreshed::default(),
+            source: RefreshedValue::default(),
             protections: ArcSwapOption::empty(),
         }
     }
@@ -256,13 +256,13 @@ impl Live {
     }
 
     /// The last answers of the other voters. Filled only while HTTP is on.
-    pub const fn voters(&self) -> &Refreshed<BTreeMap<NodeId, VoterQueryResult>> {
+    pub const fn voters(&self) -> &RefreshedValue<BTreeMap<NodeId, VoterQueryResult>> {
         &self.voters
     }
 
     /// Whether the image comes from the log or from the brokers. Only a view from the brokers
     /// renews this value.
-    pub const fn source(&self) -> &Refreshed<Source> {
+    pub const fn source(&self) -> &RefreshedValue<Source> {
         &self.source
     }
 
@@ -341,9 +341,9 @@ impl Live {
         facts
     }
 
-    pub fn set_protections(&self, standings: Vec<ProtectionStatus>, image: &Image) {
+    pub fn set_protections(&self, statuses: Vec<ProtectionStatus>, image: &Image) {
         self.protections.store(Some(Arc::new(CheckedProtections {
-            standings: standings.into(),
+            statuses: statuses.into(),
             mode: own::stored_default(image, PROTECTIONS).map(str::to_owned),
         })));
     }
@@ -353,13 +353,13 @@ impl Live {
     fn protections(&self) -> Option<Arc<[ProtectionStatus]>> {
         let last = self.protections.load_full()?;
         if last.mode.as_deref() == own::stored_default(&self.published().image, PROTECTIONS) {
-            return Some(Arc::clone(&last.standings));
+            return Some(Arc::clone(&last.statuses));
         }
 
         Some(Arc::new(Protection::ALL.map(|protection| {
             ProtectionStatus {
                 protection,
-                force: ProtectionState::Unknown,
+                state: ProtectionState::Unknown,
                 reason: format!("{PROTECTIONS} has just changed"),
                 remedy: "Try again in a few seconds.".to_owned(),
             }

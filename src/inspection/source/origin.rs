@@ -9,7 +9,7 @@ use kraftd_storage::backup::archive;
 use kraftd_storage::named::NamedPath;
 use tempfile::TempDir;
 
-use super::past::{self, At, Past, Target};
+use super::past::{self, At, ReplayedImage, Target};
 use super::timeline;
 
 pub enum Origin {
@@ -60,17 +60,17 @@ impl Origin {
     }
 
     /// The image at `at`, by default at the end.
-    pub fn load(&self, at: Option<At>, progress: Progress<'_>) -> Result<Past, Failure> {
+    pub fn load(&self, at: Option<At>, progress: Progress<'_>) -> Result<ReplayedImage, Failure> {
         self.read_past(|path| past::load(path, at.unwrap_or_else(|| self.end()), progress))
     }
 
     /// The image at the end, even if it has a feature level that this release does not know.
-    pub fn load_for_diagnosis(&self, progress: Progress<'_>) -> Result<Past, Failure> {
+    pub fn load_for_diagnosis(&self, progress: Progress<'_>) -> Result<ReplayedImage, Failure> {
         self.read_past(|path| past::load_past_levels(path, self.end(), progress))
     }
 
-    /// The image at the end, with [`Past::timeline`] and [`Past::changes`].
-    pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<Past, Failure> {
+    /// The image at the end, with [`ReplayedImage::timeline`] and [`ReplayedImage::changes`].
+    pub fn load_with_timeline(&self, progress: Progress<'_>) -> Result<ReplayedImage, Failure> {
         self.read_past(|path| {
             let until = self.committed().map_or(Offset(i64::MAX), Offset::next);
 
@@ -90,7 +90,7 @@ impl Origin {
                 None => timeline::read(path, past.provenance.offset.next())?,
             };
             let timeline = Some(timeline).filter(is_whole).unwrap_or_default();
-            Ok(Past { timeline, ..past })
+            Ok(ReplayedImage { timeline, ..past })
         })
     }
 
@@ -98,8 +98,8 @@ impl Origin {
     /// show.
     fn read_past(
         &self,
-        read: impl FnOnce(NamedPath<'_>) -> Result<Past, Failure>,
-    ) -> Result<Past, Failure> {
+        read: impl FnOnce(NamedPath<'_>) -> Result<ReplayedImage, Failure>,
+    ) -> Result<ReplayedImage, Failure> {
         let mut past = self.read(read)?;
         past.provenance.committed = self.committed().or(past.provenance.committed);
         Ok(past)

@@ -83,7 +83,7 @@ pub fn offset_at(path: &Path, time: Timestamp) -> Option<Offset> {
 
 /// An image and what is known about it.
 #[derive(Debug)]
-pub struct Past {
+pub struct ReplayedImage {
     /// The image without an open metadata transaction.
     pub image: Image,
     /// The image's offset, epoch and time.
@@ -107,7 +107,7 @@ pub struct Past {
     pub changes: ChangeLog,
 }
 
-impl Past {
+impl ReplayedImage {
     /// Whether a copy of this image would lack records or fields of its source.
     pub fn is_partial(&self) -> bool {
         self.lacks_records || self.image.has_omitted_fields()
@@ -155,7 +155,7 @@ pub fn load<'a>(
     path: impl Into<NamedPath<'a>>,
     at: At,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Past, Failure> {
+) -> Result<ReplayedImage, Failure> {
     load_past_levels(path.into(), at, progress)?.known()
 }
 
@@ -165,19 +165,19 @@ pub(super) fn load_past_levels(
     path: NamedPath<'_>,
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Past, Failure> {
+) -> Result<ReplayedImage, Failure> {
     load_with(path, Target::Newest, target, |replay| {
         replay_all(path.name, replay, progress, |_, _| ())
     })
 }
 
 /// Replays the files like [`load_past_levels`], and in the same pass collects the recent changes
-/// that can break clients in [`Past::changes`].
+/// that can break clients in [`ReplayedImage::changes`].
 pub(super) fn load_with_changes(
     path: NamedPath<'_>,
     At(target): At,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<Past, Failure> {
+) -> Result<ReplayedImage, Failure> {
     /// How many records before the newest snapshot may be replayed to find the recent changes. A
     /// quiet cluster writes 7,200 records between its hourly snapshots. Replaying this many adds a
     /// few percent to the time for a million partitions.
@@ -201,10 +201,10 @@ pub(super) fn load_with_changes(
     // A corrupt record before the newest snapshot must not prevent the diagnosis, so try again from
     // that snapshot.
     let past = load(reach).or_else(|_| load(Target::Newest.into()))?;
-    Ok(Past { changes, ..past })
+    Ok(ReplayedImage { changes, ..past })
 }
 
-/// The result of a replay: its image, and [`Past::unknown_level`].
+/// The result of a replay: its image, and [`ReplayedImage::unknown_level`].
 pub(super) type ReplayResult = (Image, Option<String>);
 
 /// Opens the files at `path`, and lets `read` build the image from a replay up to `target`. Adds
@@ -215,7 +215,7 @@ pub(super) fn load_with(
     reach: impl Into<LogReach>,
     target: Target,
     read: impl FnOnce(&mut Replay<'_>) -> Result<ReplayResult, Failure>,
-) -> Result<Past, Failure> {
+) -> Result<ReplayedImage, Failure> {
     let location = Location::of(path.path);
     // Read before the log is opened, because a running process can commit more meanwhile.
     let mark = commit_file::read(&location.partition.join(COMMIT_FILE));
@@ -279,7 +279,7 @@ pub(super) fn load_with(
     let routine_note = uncommitted_note(&source, target, provenance);
     notes.extend(routine_note.clone());
 
-    let mut past = Past {
+    let mut past = ReplayedImage {
         image: image.without_open_transaction().clone(),
         provenance,
         notes,

@@ -7,14 +7,14 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 #[derive(Debug, Default)]
-pub struct Refreshed<T> {
+pub struct RefreshedValue<T> {
     value: ArcSwap<T>,
     wanted: Notify,
     /// When the last complete renewal began.
     renewed: watch::Sender<Option<Instant>>,
 }
 
-impl<T> Refreshed<T> {
+impl<T> RefreshedValue<T> {
     pub fn get(&self) -> Arc<T> {
         self.value.load_full()
     }

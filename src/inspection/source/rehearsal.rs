@@ -16,7 +16,7 @@ use kraftd_storage::named::NamedPath;
 use serde_json::{Value, json};
 
 use super::events;
-use super::past::{self, Past, Target};
+use super::past::{self, ReplayedImage, Target};
 
 /// Runs `work` without log output, because the rules log what they decide as if it had happened.
 pub fn silently<T>(work: impl FnOnce() -> T) -> T {
@@ -32,7 +32,7 @@ pub fn read<'a>(
     end: Option<Offset>,
     settings: &Settings,
     progress: &mut dyn FnMut(u64, u64),
-) -> Result<(Rehearsal, Past), Failure> {
+) -> Result<(Rehearsal, ReplayedImage), Failure> {
     let path = path.into();
     let mut rehearsal = None;
     let since = Target::Offset(Offset::ZERO);

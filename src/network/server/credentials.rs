@@ -12,7 +12,7 @@ use rustls::pki_types::UnixTime;
 
 use super::security::Security;
 use crate::lock;
-use kraftd_security::auth::ScramLogin;
+use kraftd_security::auth::ScramAuthentication;
 use kraftd_security::transport::ClientCertificate;
 
 /// The share of the credentials in a node's status, which a reader drops as a whole if it is too
@@ -31,7 +31,7 @@ pub(crate) struct Presented {
     pub(crate) kind: LinkKind,
     pub(crate) listener: Arc<str>,
     pub(crate) certificate: Option<Arc<ClientCertificate>>,
-    pub(crate) scram: Option<Arc<ScramLogin>>,
+    pub(crate) scram: Option<Arc<ScramAuthentication>>,
 }
 
 /// The authentications on each node's heartbeat and fetch connections, the oldest first. An entry
@@ -159,7 +159,7 @@ impl CredentialReview {
                 && let Some(certificate) = &presented.certificate
                 && let Some(tls) = self.security.of(&presented.listener).tls
             {
-                credentials.extend(tls.judge_client(&presented.listener, certificate, now));
+                credentials.extend(tls.revalidate_client(&presented.listener, certificate, now));
             }
         }
 

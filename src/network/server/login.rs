@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::closing::{AuthenticationFailure, Closing, NormalEnd};
 use crate::wire::frame::API_VERSIONS_KEY;
 use kraftd_security::auth::{
-    Login, LoginError, Mechanisms, ScramLogin, ServerExchange, ServerStep,
+    AuthError, Login, Mechanisms, ScramAuthentication, ServerExchange, ServerStep,
 };
 use kraftd_security::transport::{aside, wall_clock};
 
@@ -67,7 +67,7 @@ struct Session {
     mechanism: String,
     /// When the session expires.
     ends: Option<Instant>,
-    scram: Option<Arc<ScramLogin>>,
+    scram: Option<Arc<ScramAuthentication>>,
 }
 
 /// The result of processing one SASL token of the client.
@@ -219,7 +219,7 @@ impl LoginState {
                     Ok(TokenOutcome::Done(token, lifetime))
                 }
             },
-            Err(LoginError { message, reason }) => Ok(TokenOutcome::Failed {
+            Err(AuthError { message, reason }) => Ok(TokenOutcome::Failed {
                 message: message.unwrap_or_else(|| {
                     format!(
                         "Authentication failed during authentication due to invalid credentials \
@@ -240,7 +240,7 @@ impl LoginState {
     }
 
     /// The SCRAM credential that the client has proven in its last login.
-    pub(crate) fn scram(&self) -> Option<&Arc<ScramLogin>> {
+    pub(crate) fn scram(&self) -> Option<&Arc<ScramAuthentication>> {
         self.session.as_ref()?.scram.as_ref()
     }
 

@@ -8,7 +8,7 @@ use super::login::SaslListener;
 use crate::client::Outgoing;
 use kraftd_config::{Config, Endpoint, Finding};
 use kraftd_security::auth::oauth::{MECHANISM as OAUTHBEARER, TokenSource, Validator};
-use kraftd_security::auth::{ClientLogin, Credentials, Mechanisms};
+use kraftd_security::auth::{Credentials, Mechanisms, SaslCredentials};
 use kraftd_security::transport::{SelfTest, Tls, oauth};
 
 /// The security settings of all connections.
@@ -78,7 +78,7 @@ pub fn load(
         security.outgoing.tls = own.and_then(|own| own.tls.clone());
         if first.endpoint.protocol.has_sasl() {
             let scope = config.scope(name);
-            let login = take(ClientLogin::new(&scope), &mut findings).map(Arc::new);
+            let login = take(SaslCredentials::new(&scope), &mut findings).map(Arc::new);
             if let Some(tokens) = login.as_ref().and_then(|login| login.oauth()) {
                 let scope = scope.for_mechanism(OAUTHBEARER);
                 findings.extend(oauth::load_token(&scope, tokens));

@@ -25,12 +25,12 @@ const RESCAN_INTERVAL_MS: u64 = 2_000;
 
 /// The files that a mirror reads, and their cluster.
 #[derive(Clone, Debug)]
-pub struct Original {
+pub struct MirrorSource {
     location: Location,
     pub(super) cluster_id: String,
 }
 
-impl Original {
+impl MirrorSource {
     /// Finds the files and their cluster id at `path`, a log directory or a partition's directory.
     ///
     /// # Errors
@@ -93,7 +93,7 @@ pub enum Progress {
 /// Keeps a copy and its image equal to the log in the files of another node.
 #[derive(Debug)]
 pub struct Mirror {
-    source: Original,
+    source: MirrorSource,
     /// The reader of the source's log; `None` until the place to continue from is found.
     tail: Option<(Tail, Comparison)>,
     copy: LogCopy,
@@ -118,7 +118,7 @@ impl Mirror {
 
     /// Continues the copy in the partition's directory `dir`, with its records below `until`.
     pub fn open(
-        source: Original,
+        source: MirrorSource,
         dir: &Path,
         until: Offset,
         retention: RetentionRules,

@@ -297,7 +297,7 @@ impl Observer {
         // HTTP must not accept the password of a user who was deleted after the snapshot.
         let http = self.client.secured.http.as_ref();
         let own_log = http
-            .map(|_| credentials::of_own_log(live.dir(), (&image, end), &[]))
+            .map(|_| credentials::local_auth_image(live.dir(), (&image, end), &[]))
             .transpose()?;
         let first = FirstImage {
             image,

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::directory::{self, ObserverDir};
-use super::mirror::{Mirror, Original, Progress};
+use super::mirror::{Mirror, MirrorSource, Progress};
 use super::{Observer, PAUSE, PRINT_TIMEOUT};
 use crate::inspection::source::live::Live;
 use crate::runtime::clock::Clock;
@@ -141,8 +141,8 @@ impl Observer {
     /// Waits until `path` has a metadata log, and returns its location and cluster id. In a
     /// Kubernetes pod, errors are retried too, because a sidecar that exits takes its node out of
     /// service.
-    async fn await_source(&self, path: &Path, monitor: &Monitor) -> anyhow::Result<Original> {
-        let identify = || anyhow::Ok(Original::identify(path, self.cluster_id.as_deref())?);
+    async fn await_source(&self, path: &Path, monitor: &Monitor) -> anyhow::Result<MirrorSource> {
+        let identify = || anyhow::Ok(MirrorSource::identify(path, self.cluster_id.as_deref())?);
         let mut reported = String::new();
         loop {
             let why = match has_log(path).and_then(|has_log| has_log.then(identify).transpose()) {

@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::jobs::JobRunner;
-use super::protections::{keep_trying, rights_of};
+use super::protections::{acl_change_detector, keep_testing_access};
 use super::{clock, thread};
 use crate::inspection::source::live::Live;
 
@@ -206,7 +206,7 @@ impl PollerSetup {
         };
         tokio::join!(
             super::own_facts::keep_current(live.clone()),
-            keep_trying(live.clone(), controller, &self.settings),
+            keep_testing_access(live.clone(), controller, &self.settings),
             self.poll_brokers(live.clone()),
         );
     }
@@ -231,7 +231,7 @@ impl PollerSetup {
         let mut permissions = None;
         let mut credentials = self.settings.outgoing.watch();
         while let Some(live) = live.upgrade() {
-            let before = permissions.replace(rights_of(&live.published().image));
+            let before = permissions.replace(acl_change_detector(&live.published().image));
             let have_permissions_changed =
                 before.is_some_and(|have_changed| have_changed(&live.published().image));
             if let Some(runner) = &mut runner

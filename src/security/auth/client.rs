@@ -20,7 +20,7 @@ const BUILT_IN_HANDLER: &str =
     "org.apache.kafka.common.security.authenticator.SaslClientCallbackHandler";
 
 /// The client side of SASL, from the same JAAS entry as the server side of the listener.
-pub struct ClientLogin {
+pub struct SaslCredentials {
     mechanism: String,
     credential: Credential,
 }
@@ -42,13 +42,15 @@ enum Credential {
     Gssapi(gssapi::Initiator),
 }
 
-impl fmt::Debug for ClientLogin {
+impl fmt::Debug for SaslCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ClientLogin").field(&self.mechanism).finish()
+        f.debug_tuple("SaslCredentials")
+            .field(&self.mechanism)
+            .finish()
     }
 }
 
-impl ClientLogin {
+impl SaslCredentials {
     /// Reads `sasl.mechanism.controller.protocol` and the JAAS entry of that mechanism on the
     /// listener that `scope` belongs to, with warnings.
     ///

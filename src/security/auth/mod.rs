@@ -17,7 +17,7 @@ pub(crate) mod tests;
 use std::fmt;
 use std::sync::Arc;
 
-pub use client::ClientLogin;
+pub use client::SaslCredentials;
 pub use error::{AccountName, SaslClientError, SaslServerError};
 use kraftd_core::image::ScramCredential;
 use kraftd_core::types::scram::ScramMechanism;
@@ -55,7 +55,7 @@ pub trait ServerExchange: Send {
     ///
     /// # Errors
     /// The authentication has failed, and the exchange is over.
-    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError>;
+    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, AuthError>;
 }
 
 /// What the server does after it has processed a client's SASL token.
@@ -75,12 +75,12 @@ pub struct Login {
     /// When the credential expires, if it does.
     pub expires_at: Option<Timestamp>,
     /// The stored credential that a SCRAM user has proven.
-    pub scram: Option<Arc<ScramLogin>>,
+    pub scram: Option<Arc<ScramAuthentication>>,
 }
 
 /// The SCRAM credential of a user, as it was at an authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ScramLogin {
+pub struct ScramAuthentication {
     pub user: String,
     pub mechanism: ScramMechanism,
     pub credential: ScramCredential,
@@ -104,7 +104,7 @@ impl Login {
 /// Why the authentication of a client has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub struct LoginError {
+pub struct AuthError {
     /// The message for the client, as in Java; `None` for Java's generic message, which names only
     /// the mechanism.
     pub message: Option<String>,
@@ -112,7 +112,7 @@ pub struct LoginError {
     pub reason: SaslServerError,
 }
 
-impl From<SaslServerError> for LoginError {
+impl From<SaslServerError> for AuthError {
     /// A failure with a reason for the log. The client receives Java's generic message.
     fn from(reason: SaslServerError) -> Self {
         Self {

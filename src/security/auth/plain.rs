@@ -9,7 +9,7 @@ use sha2::Sha256;
 
 use super::jaas::Entry;
 use super::{
-    AccountName, ClientExchange, Login, LoginError, SaslClientError, SaslServerError,
+    AccountName, AuthError, ClientExchange, Login, SaslClientError, SaslServerError,
     ServerExchange, ServerStep, random,
 };
 
@@ -63,17 +63,17 @@ impl Users {
 pub(super) struct Server(pub(super) Arc<Users>);
 
 impl ServerExchange for Server {
-    fn step(&mut self, token: &[u8], _: Timestamp) -> Result<ServerStep, LoginError> {
+    fn step(&mut self, token: &[u8], _: Timestamp) -> Result<ServerStep, AuthError> {
         let text = String::from_utf8_lossy(token);
         // Java's error message reports at most four parts, however many the token has.
         let parts: Vec<_> = text.split('\0').take(4).collect();
         let [authorization, name, password] = parts[..] else {
             let reason = SaslServerError::PlainTokenCount { count: parts.len() };
             let message = Some(reason.to_string());
-            return Err(LoginError { message, reason });
+            return Err(AuthError { message, reason });
         };
 
-        let fail = |java_message: &str, reason| LoginError {
+        let fail = |java_message: &str, reason| AuthError {
             message: Some(format!("Authentication failed: {java_message}")),
             reason,
         };
@@ -138,7 +138,7 @@ mod tests {
         Arc::new(Users::new(&jaas::parse(entry).unwrap()))
     }
 
-    fn log_in(token: &[u8]) -> Result<Login, LoginError> {
+    fn log_in(token: &[u8]) -> Result<Login, AuthError> {
         match Server(users()).step(token, Timestamp(0))? {
             ServerStep::Done(last, login) => {
                 assert_eq!(last, b"");

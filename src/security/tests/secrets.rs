@@ -10,7 +10,7 @@ use kraftd_core::types::Timestamp;
 
 use crate::auth::oauth::{HttpUrl, KeySet, Request, TokenSource};
 use crate::auth::tests::entry;
-use crate::auth::{ClientLogin, LoginError, Mechanisms, NoCredentials, ServerStep};
+use crate::auth::{AuthError, Mechanisms, NoCredentials, SaslCredentials, ServerStep};
 use crate::transport::Tls;
 use crate::transport::http::HttpError;
 use kraftd_config::Scope;
@@ -51,7 +51,7 @@ fn listener(mechanism: &str, module: &str, options: &str) -> Scope {
 }
 
 /// The error of a listener for a client that starts with `message`.
-fn rejection(scope: &Scope, mechanism: &str, message: &str) -> LoginError {
+fn rejection(scope: &Scope, mechanism: &str, message: &str) -> AuthError {
     let (mechanisms, _) = Mechanisms::new(scope, Arc::new(NoCredentials)).unwrap();
     let mut server = mechanisms.start(mechanism).unwrap();
     match server.step(message.as_bytes(), NOW) {
@@ -126,7 +126,7 @@ fn plain_errors_hide_both_passwords() {
 fn scram_errors_hide_the_password_and_the_proof() {
     let options = format!("username=\"ann\" password=\"{SECRET}\"");
     let scope = listener("SCRAM-SHA-256", "scram.ScramLoginModule", &options);
-    let (login, _) = ClientLogin::new(&scope).unwrap();
+    let (login, _) = SaslCredentials::new(&scope).unwrap();
     let (mechanisms, _) = Mechanisms::new(&scope, Arc::new(NoCredentials)).unwrap();
     let mut client = login.start("localhost", NOW).unwrap();
     let mut server = mechanisms.start("SCRAM-SHA-256").unwrap();

@@ -17,7 +17,8 @@ use std::path::Path;
 use bytes::{Bytes, BytesMut};
 use kraftd_core::disk::control::decode;
 use kraftd_core::records::batch::{
-    BATCH_BYTES_MAX, Batch, BatchFault, BatchHeader, HEADER_BYTES, MAGIC, MAGIC_AT, Peek, peek,
+    BATCH_BYTES_MAX, Batch, BatchFault, BatchHeader, HEADER_BYTES, MAGIC, MAGIC_AT, PeekResult,
+    peek,
 };
 use kraftd_core::records::control as wire;
 use kraftd_core::types::Offset;
@@ -84,9 +85,9 @@ impl<'a> BatchScan<'a> {
             }
 
             let bytes_needed = match peek(&self.window) {
-                Peek::Batch(_) => return Ok(self.take_batch()),
-                Peek::Garbage(fault) => return Ok(ScanResult::Invalid(self.position, fault)),
-                Peek::Partial { bytes_needed } => bytes_needed as u64,
+                PeekResult::Batch(_) => return Ok(self.take_batch()),
+                PeekResult::Garbage(fault) => return Ok(ScanResult::Invalid(self.position, fault)),
+                PeekResult::Partial { bytes_needed } => bytes_needed as u64,
             };
 
             if bytes_needed > bytes_left {

@@ -583,7 +583,7 @@ fn broker_synonym_names(name: &str) -> Vec<&str> {
 fn name_without_listener_prefix(name: &str) -> Option<&str> {
     let (_, unprefixed_name) = name.strip_prefix(keys::LISTENER_PREFIX)?.split_once('.')?;
     let mechanism_key = keys::find_prefixed(name).filter(|key| {
-        key.reach() == keys::Reach::MechanismOnly || key.name == "connections.max.reauth.ms"
+        key.reach() == keys::PrefixSupport::MechanismOnly || key.name == "connections.max.reauth.ms"
     });
     Some(mechanism_key.map_or(unprefixed_name, |key| key.name))
 }

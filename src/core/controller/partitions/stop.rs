@@ -15,16 +15,16 @@ pub fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
-/// Whether the sick broker in `diagnosis` keeps the partition from accepting writes with
+/// Whether the sick broker in `sick_broker` keeps the partition from accepting writes with
 /// `acks=all`. The broker must have a replica of the partition.
 pub fn blocks_writes(
-    diagnosis: &SickBroker,
+    sick_broker: &SickBroker,
     partition: Partition<'_>,
     min_isr: MinIsr<'_>,
 ) -> bool {
-    let id = diagnosis.broker.0;
+    let id = sick_broker.broker.0;
     let is_below_min_isr = partition.isr().len() < min_isr.required_isr_size(partition);
-    match diagnosis.illness {
+    match sick_broker.sick_reason {
         _ if partition.leader() < 0 => false,
         SickReason::Outdated => false,
         SickReason::Unreachable => {
@@ -33,7 +33,7 @@ pub fn blocks_writes(
         _ if !partition.isr().contains(&id) => is_below_min_isr,
         SickReason::Hung => true,
         SickReason::Lagging | SickReason::Unknown => {
-            diagnosis.peers.contains(&NodeId(partition.leader()))
+            sick_broker.peers.contains(&NodeId(partition.leader()))
         }
     }
 }
@@ -174,8 +174,9 @@ impl StopForecast<'_> {
     /// is unreachable and about to be stopped, and the min ISR is 1: the leader can drop the
     /// follower from the ISR at any moment, and then acknowledge writes alone.
     fn may_miss_acknowledged_writes(&self, partition: Partition<'_>, id: i32) -> bool {
-        let is_unreachable_leader = |diagnosis: &SickBroker| {
-            (diagnosis.broker.0, diagnosis.illness) == (partition.leader(), SickReason::Unreachable)
+        let is_unreachable_leader = |sick_broker: &SickBroker| {
+            (sick_broker.broker.0, sick_broker.sick_reason)
+                == (partition.leader(), SickReason::Unreachable)
         };
         self.sick_diagnoses.iter().any(is_unreachable_leader)
             && id != partition.leader()
@@ -193,16 +194,16 @@ impl StopForecast<'_> {
         is_down: &dyn Fn(i32) -> bool,
     ) -> bool {
         let remains_up = |id: &i32| !is_down(*id) && !(self.is_stopping)(*id);
-        let diagnosis = self
+        let sick_broker = self
             .sick_diagnoses
             .iter()
-            .find(|diagnosis| diagnosis.broker.0 == id);
-        diagnosis.is_some_and(|diagnosis| match diagnosis.illness {
+            .find(|sick_broker| sick_broker.broker.0 == id);
+        sick_broker.is_some_and(|sick_broker| match sick_broker.sick_reason {
             SickReason::Unreachable => {
-                blocks_writes(diagnosis, partition, self.min_isr)
+                blocks_writes(sick_broker, partition, self.min_isr)
                     && partition.replicas().iter().any(remains_up)
             }
-            illness => illness == SickReason::Hung,
+            sick_reason => sick_reason == SickReason::Hung,
         })
     }
 

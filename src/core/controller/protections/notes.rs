@@ -98,12 +98,12 @@ impl Protections {
         // Sort the sick brokers by severity, so that the limit on notes drops the least serious
         // ones.
         let mut diagnoses = Vec::from_iter(self.sick_brokers.diagnoses());
-        diagnoses.sort_by_key(|diagnosis| diagnosis.illness);
+        diagnoses.sort_by_key(|sick_broker| sick_broker.sick_reason);
         notes.extend(
             diagnoses
                 .iter()
                 .take(TEXT_NOTES_MAX)
-                .map(|diagnosis| diagnosis.note()),
+                .map(|sick_broker| sick_broker.note()),
         );
 
         let comparator = LogComparator::new(view, &self.directory_assignments);

@@ -187,7 +187,7 @@ impl<'a> ShutdownForecast<'a> {
         let rules = ElectionRules::new(policy);
         let is_sick = |id: NodeId| {
             rules.sick_brokers.contains(id.0)
-                || diagnoses.iter().any(|diagnosis| diagnosis.broker == id)
+                || diagnoses.iter().any(|sick_broker| sick_broker.broker == id)
         };
         let unavailable_brokers = view
             .image

@@ -309,7 +309,7 @@ fn size_of_batch(length: i32) -> Result<usize, BatchFault> {
 
 /// The result of [`peek`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Peek {
+pub enum PeekResult {
     /// A whole batch of [`BatchHeader::size`] bytes; its checksum and records are not checked.
     Batch(BatchHeader),
     /// The beginning of a batch.
@@ -323,30 +323,30 @@ pub enum Peek {
 
 /// Checks whether `bytes` begin with a batch. Garbage is detected as early as possible.
 #[must_use]
-pub fn peek(bytes: &[u8]) -> Peek {
+pub fn peek(bytes: &[u8]) -> PeekResult {
     if let Some(length) = bytes
         .get(LENGTH_END - 4..)
         .and_then(|rest| rest.first_chunk::<4>())
         && let Err(fault) = size_of_batch(i32::from_be_bytes(*length))
     {
-        return Peek::Garbage(fault);
+        return PeekResult::Garbage(fault);
     }
     if let Some(&magic) = bytes.get(MAGIC_AT)
         && magic != MAGIC as u8
     {
-        return Peek::Garbage(BatchFault::Magic(magic as i8));
+        return PeekResult::Garbage(BatchFault::Magic(magic as i8));
     }
     if bytes.len() < HEADER_BYTES {
-        return Peek::Partial {
+        return PeekResult::Partial {
             bytes_needed: HEADER_BYTES,
         };
     }
     match BatchHeader::parse(bytes) {
-        Err(fault) => Peek::Garbage(fault),
-        Ok(header) if bytes.len() < header.size() => Peek::Partial {
+        Err(fault) => PeekResult::Garbage(fault),
+        Ok(header) if bytes.len() < header.size() => PeekResult::Partial {
             bytes_needed: header.size(),
         },
-        Ok(header) => Peek::Batch(header),
+        Ok(header) => PeekResult::Batch(header),
     }
 }
 
@@ -380,12 +380,12 @@ impl Batch {
     /// If the bytes do not begin with a batch; they are unchanged then.
     pub fn take_from(bytes: &mut Bytes) -> Result<Option<Self>, BatchFault> {
         match peek(bytes) {
-            Peek::Batch(header) => Ok(Some(Self {
+            PeekResult::Batch(header) => Ok(Some(Self {
                 header,
                 bytes: bytes.split_to(header.size()),
             })),
-            Peek::Partial { .. } => Ok(None),
-            Peek::Garbage(fault) => Err(fault),
+            PeekResult::Partial { .. } => Ok(None),
+            PeekResult::Garbage(fault) => Err(fault),
         }
     }
 

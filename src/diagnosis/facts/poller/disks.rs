@@ -14,7 +14,7 @@ use super::job::{Outcome, Pace, Task};
 use super::poll::{BrokerPoll, MeasuringWait, PollContext};
 use super::trend::UsageTrend;
 use crate::facts::broker::BrokerFacts;
-use crate::facts::readings::{Disk, Spare, TopicSize};
+use crate::facts::readings::{Disk, SpareVolume, TopicSize};
 
 /// A volume below the warning level is still urgent if its long-term growth fills it within this
 /// time.
@@ -299,7 +299,7 @@ fn sorted_with_spares(mut volumes: Vec<Disk>, warn_percent: i64) -> Vec<Disk> {
         if bytes_below_warning <= 0 {
             return None;
         }
-        Some(Spare {
+        Some(SpareVolume {
             path: disk.paths.first()?.clone(),
             bytes: bytes_below_warning,
         })

@@ -110,16 +110,21 @@ fn sick_brokers(out: &mut Text, facts: &Facts) {
     let diagnoses = cluster.quorum.diagnoses();
 
     // The alert for an unreachable broker must not fire for one that a reassignment may saturate.
-    let illnesses = Vec::from_iter(diagnoses.values().map(|diagnosis| {
-        if cluster.may_be_saturated(image, diagnosis) {
+    let sick_reasons = Vec::from_iter(diagnoses.values().map(|sick_broker| {
+        if cluster.may_be_saturated(image, sick_broker) {
             SickReason::Unknown
         } else {
-            diagnosis.illness
+            sick_broker.sick_reason
         }
     }));
 
-    let count = |illness| illnesses.iter().filter(|found| **found == illness).count();
-    let counts = SickReason::ALL.map(|illness| (illness.name(), count(illness)));
+    let count = |sick_reason| {
+        sick_reasons
+            .iter()
+            .filter(|found| **found == sick_reason)
+            .count()
+    };
+    let counts = SickReason::ALL.map(|sick_reason| (sick_reason.name(), count(sick_reason)));
     let listed = cluster.quorum.sick_broker_ids(image).len() - diagnoses.len();
     out.metric("sick_brokers", "Brokers that are running, but not working")
         .by("verdict", counts.into_iter().chain([("listed", listed)]));

@@ -138,11 +138,11 @@ pub(super) fn features(page: &Page<'_>, size: Size) -> Html {
 /// Renders the findings about an upgrade of `metadata.version`, or a line that there is none.
 /// Nothing for an earlier state.
 pub(super) fn upgrade_findings(page: &Page<'_>) -> Html {
-    let Some(diagnosis) = &page.verdict else {
+    let Some(sick_broker) = &page.verdict else {
         return Html::default();
     };
 
-    let all = diagnosis.findings().iter();
+    let all = sick_broker.findings().iter();
     let found = Vec::from_iter(all.filter(|finding| finding.check.is_about_upgrade()));
     html! {
         ul.findings.box aria-label="Upgrade" {

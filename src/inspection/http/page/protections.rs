@@ -23,17 +23,17 @@ fn protection_table(page: &Page<'_>) -> Option<ProtectionTable> {
 fn voters_with(
     table: &ProtectionTable,
     protection: Protection,
-    force: ProtectionState,
+    protection_state: ProtectionState,
 ) -> Vec<i32> {
     let states = table.states_of(protection);
-    let matching = states.filter(|(_, state)| state.force == force);
+    let matching = states.filter(|(_, status)| status.state == protection_state);
     matching.map(|(id, _)| id.0).collect()
 }
 
 /// The state of a protection in the whole quorum. It is on only if it is on at every voter, because
 /// any of them can become the leader.
 fn overall_state(table: &ProtectionTable, protection: Protection) -> ProtectionState {
-    let voter_count = |force| voters_with(table, protection, force).len();
+    let voter_count = |protection_state| voters_with(table, protection, protection_state).len();
     let on_count = voter_count(ProtectionState::On);
 
     if on_count == table.states_by_voter.len() {
@@ -51,16 +51,17 @@ fn overall_state(table: &ProtectionTable, protection: Protection) -> ProtectionS
 pub(super) fn summary(page: &Page<'_>) -> Option<Html> {
     let table = protection_table(page)?;
     let mut groups = Vec::new();
-    for force in [
+    for protection_state in [
         ProtectionState::On,
         ProtectionState::Off,
         ProtectionState::Unknown,
     ] {
-        let has_state = |protection: &Protection| overall_state(&table, *protection) == force;
+        let has_state =
+            |protection: &Protection| overall_state(&table, *protection) == protection_state;
         let protections = Protection::ALL.into_iter().filter(has_state);
         let names = Vec::from_iter(protections.map(Protection::name));
         if !names.is_empty() {
-            groups.push(format!("{}: {}", force.name(), list(names)));
+            groups.push(format!("{}: {}", protection_state.name(), list(names)));
         }
     }
 
@@ -94,16 +95,21 @@ pub(super) fn section(page: &Page<'_>) -> Html {
 /// Renders each state that the protection has at some voter. The voters are named unless all have
 /// the same state.
 fn state_cell(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Html {
-    let groups = ProtectionState::ALL.map(|force| (force, voters_with(table, protection, force)));
+    let groups = ProtectionState::ALL.map(|protection_state| {
+        (
+            protection_state,
+            voters_with(table, protection, protection_state),
+        )
+    });
 
     html! {
-        @for (force, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
+        @for (protection_state, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
             div {
-                @match force {
-                    ProtectionState::On => (state(page.healthy_severity(), force.name())),
-                    ProtectionState::Off => (state(Severity::Degraded, force.name())),
-                    ProtectionState::Unknown => (state(Severity::Unknown, force.name())),
-                    ProtectionState::Unused => span.state { (force.name()) },
+                @match protection_state {
+                    ProtectionState::On => (state(page.healthy_severity(), protection_state.name())),
+                    ProtectionState::Off => (state(Severity::Degraded, protection_state.name())),
+                    ProtectionState::Unknown => (state(Severity::Unknown, protection_state.name())),
+                    ProtectionState::Unused => span.state { (protection_state.name()) },
                 }
                 @if ids.len() < table.states_by_voter.len() {
                     " at " (form(ids.len(), "voter", "voters")) " " (list(ids))

@@ -12,7 +12,7 @@ use kraftd_storage::verify::metadata::Metadata;
 use kraftd_storage::verify::{Severity, verify};
 use tempfile::TempDir;
 
-use crate::inspection::source::past::{self, At, Past};
+use crate::inspection::source::past::{self, At, ReplayedImage};
 use crate::inspection::source::point::parse_at;
 
 const FIXTURE: &str = "fixtures/4.4.0/lived/dynamic-stopped";
@@ -41,7 +41,7 @@ fn marked(loss: Option<Loss>) -> TempDir {
     dir
 }
 
-fn load(dir: &Path, at: At) -> Past {
+fn load(dir: &Path, at: At) -> ReplayedImage {
     past::load(dir, at, &mut |_, _| ()).unwrap()
 }
 

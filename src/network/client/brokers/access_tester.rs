@@ -6,7 +6,7 @@ use kraftd_common::reason::{Permission, Reason};
 use kraftd_core::controller::security::authorize::Operation;
 use kraftd_core::image::Broker;
 use kraftd_core::types::log_end::{LogEnd, NoLogEnd, QueriedPartition, QueryFailure};
-use kraftd_core::types::protection::{CheckResources, Obstacle, Sample, Terms, Trial};
+use kraftd_core::types::protection::{AccessTest, CheckResources, Obstacle, Sample, Terms};
 use kraftd_core::types::{ErrorCode, PartitionId, PortState, Uuid};
 use tokio::time::{sleep, timeout};
 
@@ -17,14 +17,14 @@ use crate::client::peer::connection::Connection;
 use crate::client::peer::errors::PeerError;
 use crate::wire::log_ends::Edge;
 
-/// How many times a trial checks whether a broker has applied a change of the ACLs. That is
+/// How many times an access test checks whether a broker has applied a change of the ACLs. That is
 /// enough unless the broker lags.
 const CATCH_UP_TRIES: usize = 10;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(200);
 /// The most topics in one Metadata request, whose response lists each of their partitions.
 const TOPICS_PER_REQUEST: usize = 50;
-/// A trial stops at this many denied topics, which is enough for one command of `kafka-acls.sh`.
-/// The next trial finds the others.
+/// An access test stops at this many denied topics, which is enough for one command of
+/// `kafka-acls.sh`. The next access test finds the others.
 const DENIED_TOPICS_MAX: usize = 100;
 
 /// How a controller reaches the brokers, and what its protections need of them.
@@ -37,36 +37,36 @@ pub struct AccessTester {
 }
 
 impl AccessTester {
-    pub async fn run(&self, broker: &Broker, sample: &Sample) -> Trial {
-        let mut trial = Trial::default();
+    pub async fn run(&self, broker: &Broker, sample: &Sample) -> AccessTest {
+        let mut access_test = AccessTest::default();
         if self.probes_ports {
             for endpoint in &broker.endpoints {
-                if trial.has_open_port != Some(true) {
+                if access_test.has_open_port != Some(true) {
                     let state = probe::state(&endpoint.host, endpoint.port).await;
-                    trial.has_open_port = Some(state == PortState::Accepts);
+                    access_test.has_open_port = Some(state == PortState::Accepts);
                 }
             }
         }
         if !self.sends_queries {
-            return trial;
+            return access_test;
         }
 
         let Some(to) = self.client.recipient(broker) else {
-            trial.obstacle = Some(Obstacle::NoListener);
-            return trial;
+            access_test.obstacle = Some(Obstacle::NoListener);
+            return access_test;
         };
-        if let Err(failure) = self.query(&to, sample, &mut trial).await {
+        if let Err(failure) = self.query(&to, sample, &mut access_test).await {
             let is_unidentified = failure == QueryFailure::Unidentified;
-            trial.obstacle = Some(Obstacle::Query(failure));
-            let has_proof = trial.denies_cluster() && sample.is_cluster_unlisted;
-            trial.denies_unlisted = has_proof.then_some(true);
+            access_test.obstacle = Some(Obstacle::Query(failure));
+            let has_proof = access_test.denies_cluster() && sample.is_cluster_unlisted;
+            access_test.denies_unlisted = has_proof.then_some(true);
 
             // The further denials only complete the advice, so a failure changes nothing.
             if is_unidentified {
-                let _ = self.query_unidentified(&to, sample, &mut trial).await;
+                let _ = self.query_unidentified(&to, sample, &mut access_test).await;
             }
         }
-        trial
+        access_test
     }
 
     /// Finds the other missing permissions at a broker that does not tell its id. A broker of Kafka
@@ -76,7 +76,7 @@ impl AccessTester {
         &self,
         to: &Recipient,
         sample: &Sample,
-        trial: &mut Trial,
+        access_test: &mut AccessTest,
     ) -> Result<(), PeerError> {
         let opened =
             Connection::open_limited(&self.client.settings, &to.address, RESPONSE_BYTES_MAX);
@@ -85,14 +85,14 @@ impl AccessTester {
             return Ok(());
         }
 
-        trial.further_denied_reads = denied_reads(connection, sample).await?;
-        if trial.denies_unlisted.is_none() && sample.probe.is_some() {
-            trial.denies_unlisted = denies_unlisted(connection, sample, trial).await?;
+        access_test.further_denied_reads = denied_reads(connection, sample).await?;
+        if access_test.denies_unlisted.is_none() && sample.probe.is_some() {
+            access_test.denies_unlisted = denies_unlisted(connection, sample, access_test).await?;
         }
         if self.reads_disks
             && let Some(resources) = &sample.check_resources
         {
-            trial.denied_to_checks = Some(denied_to_checks(connection, resources).await?);
+            access_test.denied_to_checks = Some(denied_to_checks(connection, resources).await?);
         }
         Ok(())
     }
@@ -101,42 +101,45 @@ impl AccessTester {
         &self,
         to: &Recipient,
         sample: &Sample,
-        trial: &mut Trial,
+        access_test: &mut AccessTest,
     ) -> Result<(), QueryFailure> {
         let mut open = self.client.kept_or_new(&mut None, to).await?;
         let is_current = has_caught_up(&mut open.connection, sample).await?;
-        let read = read_logs(&mut open, sample, trial).await?;
+        let read = read_logs(&mut open, sample, access_test).await?;
         if is_current {
-            trial.is_complete = read.len() == sample.terms.len();
-            trial.passed.extend(read.into_iter().chain([sample.login]));
+            access_test.is_complete = read.len() == sample.terms.len();
+            access_test
+                .passed
+                .extend(read.into_iter().chain([sample.login]));
         }
 
         if self.reads_disks {
             let described = open.connection.describe_settings(to.broker, &["node.id"]);
             let is_denied = matches!(described.await?, Err(ErrorCode::ClusterAuthorizationFailed));
-            trial.shows_settings = Some(!is_denied);
+            access_test.shows_settings = Some(!is_denied);
             let listed = open.connection.list_directories(false);
             let listed = timeout(self.client.settings.request_timeout, listed).await;
-            trial.has_hung = listed.is_err();
-            trial.shows_disks = listed.ok().and_then(Result::ok).map(|all| all.is_some());
+            access_test.has_hung = listed.is_err();
+            access_test.shows_disks = listed.ok().and_then(Result::ok).map(|all| all.is_some());
         }
 
         // After a query of the disks without an answer, the connection is of no use.
-        if !self.reads_disks || trial.shows_disks.is_some() {
-            trial.denies_unlisted = denies_unlisted(&mut open.connection, sample, trial).await?;
+        if !self.reads_disks || access_test.shows_disks.is_some() {
+            access_test.denies_unlisted =
+                denies_unlisted(&mut open.connection, sample, access_test).await?;
         }
 
         // These denials are only for the advice, so they come last, and a failure is no obstacle.
         // They are tried also after another denial, so that the advice has all ACLs at once.
         let connection = &mut open.connection;
-        if trial.shows_disks.is_some()
+        if access_test.shows_disks.is_some()
             && let Some(resources) = &sample.check_resources
         {
-            trial.denied_to_checks = denied_to_checks(connection, resources).await.ok();
+            access_test.denied_to_checks = denied_to_checks(connection, resources).await.ok();
         }
-        if matches!(trial.obstacle, Some(Obstacle::NoDescribe(_))) && !trial.has_hung {
+        if matches!(access_test.obstacle, Some(Obstacle::NoDescribe(_))) && !access_test.has_hung {
             let denied = denied_reads(connection, sample).await;
-            trial.further_denied_reads = denied.unwrap_or_default();
+            access_test.further_denied_reads = denied.unwrap_or_default();
         }
         Ok(())
     }
@@ -196,14 +199,14 @@ async fn denied_topics(
 async fn denies_unlisted(
     connection: &mut Connection,
     sample: &Sample,
-    trial: &Trial,
+    access_test: &AccessTest,
 ) -> Result<Option<bool>, PeerError> {
-    let is_denied = trial.denies_cluster() || !trial.denied_topics().is_empty();
+    let is_denied = access_test.denies_cluster() || !access_test.denied_topics().is_empty();
     let probe_topic = if is_denied { sample.probe } else { None };
     let Some(topic) = probe_topic else {
-        let has_tried_cluster = sample.is_cluster_unlisted && trial.shows_disks.is_some();
+        let has_tried_cluster = sample.is_cluster_unlisted && access_test.shows_disks.is_some();
         if has_tried_cluster {
-            return Ok(Some(trial.denies_cluster()));
+            return Ok(Some(access_test.denies_cluster()));
         }
         return Ok((sample.has_unlisted_topic && !is_denied).then_some(false));
     };
@@ -240,7 +243,7 @@ async fn has_caught_up(connection: &mut Connection, sample: &Sample) -> Result<b
 async fn read_logs(
     open: &mut Identified,
     sample: &Sample,
-    trial: &mut Trial,
+    access_test: &mut AccessTest,
 ) -> Result<Vec<Terms>, PeerError> {
     let partitions = &sample.partitions;
     let mut readable_terms = Vec::new();
@@ -251,17 +254,17 @@ async fn read_logs(
         (!topics.is_empty()).then_some(topics)
     };
 
-    trial.lacks_topic = partitions.is_empty();
-    if trial.lacks_topic {
+    access_test.lacks_topic = partitions.is_empty();
+    if access_test.lacks_topic {
         return Ok(readable_terms);
     }
 
     let ends = log_ends::sample(&mut open.connection, partitions, Edge::End).await?;
-    trial.obstacle = denied(&ends).map(Obstacle::NoDescribe);
-    if trial.obstacle.is_none() {
+    access_test.obstacle = denied(&ends).map(Obstacle::NoDescribe);
+    if access_test.obstacle.is_none() {
         let logs = Box::pin(log_ends::read(open, partitions)).await?;
-        trial.obstacle = denied(&logs).map(Obstacle::NoRead);
-        trial.has_read = Some(logs.iter().any(Result::is_ok));
+        access_test.obstacle = denied(&logs).map(Obstacle::NoRead);
+        access_test.has_read = Some(logs.iter().any(Result::is_ok));
         let results = sample.terms.iter().zip(&logs);
         readable_terms.extend(results.filter_map(|(terms, log)| log.is_ok().then_some(*terms)));
     }

@@ -14,7 +14,7 @@ use super::protocol::request_frame;
 use super::steps::StepTimeout;
 use crate::wire::check::{Cursor, ShapeFault};
 use crate::wire::raft::client_requests::put;
-use kraftd_security::auth::ClientLogin;
+use kraftd_security::auth::SaslCredentials;
 use kraftd_security::transport::wall_clock;
 
 /// The version of SaslHandshake after which tokens are sent inside SaslAuthenticate.
@@ -35,7 +35,7 @@ const REAUTH_JITTER_PERCENT: u8 = 11;
 /// re-authenticate, if the session is limited. Errors contain no secrets.
 pub(super) async fn authenticate(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    login: &ClientLogin,
+    login: &SaslCredentials,
     host: &str,
     steps: StepTimeout<'_>,
 ) -> Result<Option<Instant>, PeerError> {
@@ -107,7 +107,7 @@ pub(super) async fn authenticate(
 /// The mechanisms of the other side; none if it has no SASL. The connection is unusable afterwards.
 pub(super) async fn mechanisms(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    own: Option<&ClientLogin>,
+    own: Option<&SaslCredentials>,
 ) -> Result<Vec<String>, PeerError> {
     let mut calls = SaslChannel {
         stream,
@@ -116,7 +116,7 @@ pub(super) async fn mechanisms(
 
     // The response lists the offered mechanisms, whichever one the request names. The other side
     // reports a mechanism that it lacks as a failed authentication, so we name our own.
-    let mechanism = own.map_or("PLAIN", ClientLogin::mechanism);
+    let mechanism = own.map_or("PLAIN", SaslCredentials::mechanism);
     Ok(calls.handshake(mechanism).await?.1)
 }
 

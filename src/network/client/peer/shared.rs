@@ -10,7 +10,7 @@ use kraftd_core::types::{NodeId, SecurityProtocol};
 use super::resolver::Resolver;
 use kraftd_config::HostPort;
 use kraftd_config::client::ClientNames;
-use kraftd_security::auth::ClientLogin;
+use kraftd_security::auth::SaslCredentials;
 use kraftd_security::transport::Tls;
 
 /// The settings of connections to other controllers.
@@ -53,7 +53,7 @@ pub(super) const fn protocol_with(has_tls: bool, has_sasl: bool) -> SecurityProt
 #[derive(Clone, Default)]
 pub struct Outgoing {
     pub tls: Option<Tls>,
-    pub login: Option<Arc<ClientLogin>>,
+    pub login: Option<Arc<SaslCredentials>>,
     /// Where an operator changes these configs, for messages.
     pub names: ClientNames,
 }

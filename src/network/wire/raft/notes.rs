@@ -22,8 +22,8 @@ pub(super) fn encode(note: &Note) -> String {
             numbers,
             ..
         } => format!("{topic}-{}: {numbers}", index.0),
-        Note::Sick { illness, peers } => {
-            let mut words = vec![illness.name().to_owned()];
+        Note::Sick { sick_reason, peers } => {
+            let mut words = vec![sick_reason.name().to_owned()];
             words.extend(peers.iter().map(|peer| peer.0.to_string()));
             words.join(" ")
         }
@@ -57,10 +57,10 @@ pub(super) fn decode(kind: NoteKind, text: String) -> Option<Note> {
             let known = SickReason::ALL
                 .into_iter()
                 .find(|known| known.name() == name);
-            let illness = known.unwrap_or(SickReason::Unknown);
+            let sick_reason = known.unwrap_or(SickReason::Unknown);
 
             let peers = Vec::from_iter(words.map_while(|word| word.parse().ok().map(NodeId)));
-            Note::Sick { illness, peers }
+            Note::Sick { sick_reason, peers }
         }
         _ => Note::Plain(kind, text),
     })
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn texts_of_older_releases_keep_their_data() {
         let (key, value) = ("a.b".into(), "c=d".into());
-        let (illness, peers) = (SickReason::Hung, vec![NodeId(2), NodeId(3)]);
+        let (sick_reason, peers) = (SickReason::Hung, vec![NodeId(2), NodeId(3)]);
         let comparison = Note::Comparison {
             is_on_hold: true,
             topic: "t-1".into(),
@@ -83,7 +83,11 @@ mod tests {
         for (kind, text, note) in [
             (NoteKind::Setting, "a.b=c=d", Note::Setting { key, value }),
             (NoteKind::ComparedOnHold, "t-1-7: x: y", comparison),
-            (NoteKind::Sick, "hung 2 3", Note::Sick { illness, peers }),
+            (
+                NoteKind::Sick,
+                "hung 2 3",
+                Note::Sick { sick_reason, peers },
+            ),
         ] {
             assert_eq!(encode(&note), text);
             assert_eq!(decode(kind, text.into()), Some(note));

@@ -40,11 +40,11 @@ pub(super) fn encode(report: NodeReport) -> rpc::LocalStatus {
     });
 
     let protections = report.protections.into_iter();
-    let protections = protections.map(|standing| rpc::ViewedProtection {
-        name: standing.protection.name().to_owned(),
-        force: standing.force as i8,
-        reason: standing.reason,
-        remedy: standing.remedy,
+    let protections = protections.map(|status| rpc::ViewedProtection {
+        name: status.protection.name().to_owned(),
+        state: status.state as i8,
+        reason: status.reason,
+        remedy: status.remedy,
         ..Default::default()
     });
 
@@ -160,10 +160,10 @@ pub(super) fn decode(view: &rpc::LocalStatus) -> NodeReport {
     // A protection or a state that only a later release knows is left out.
     let protections = view.protections.iter().cloned().filter_map(|viewed| {
         let mut protections = Protection::ALL.into_iter();
-        let mut forces = ProtectionState::ALL.into_iter();
+        let mut states = ProtectionState::ALL.into_iter();
         Some(ProtectionStatus {
             protection: protections.find(|known| known.name() == viewed.name)?,
-            force: forces.find(|known| *known as i8 == viewed.force)?,
+            state: states.find(|known| *known as i8 == viewed.state)?,
             reason: viewed.reason,
             remedy: viewed.remedy,
         })

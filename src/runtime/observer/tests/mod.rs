@@ -15,7 +15,7 @@ use kraftd_storage::snapshot::SnapshotWriter;
 use kraftd_storage::verify::State as _;
 use kraftd_storage::verify::metadata::Metadata;
 
-use super::mirror::{Mirror, Original};
+use super::mirror::{Mirror, MirrorSource};
 use crate::inspection::history::change::Change;
 use crate::inspection::source::events::{self, Span};
 use crate::inspection::source::past::{self, At};
@@ -87,7 +87,7 @@ fn rehearse(dir: &Path) -> String {
 }
 
 fn copy(dir: &Path) -> String {
-    let source = Original::identify(dir, Some("cluster")).unwrap();
+    let source = MirrorSource::identify(dir, Some("cluster")).unwrap();
     let mirror = Mirror::open(source, dir, Mirror::ALL, Default::default());
     skips(mirror.unwrap().skipped_records().cloned())
 }
@@ -101,7 +101,7 @@ fn each_reader_stops_at_a_bad_record_or_skips_it() {
     let load = |skips| snapshot::load(checkpoint, ID, skips).map(|it| it.1);
     let state = stops(past::load(log, At::NEWEST, &mut |_, _| ()));
     let fsck = stops(Metadata::default().replay(&bad, Offset::ZERO));
-    let logins = credentials::of_own_log(log, (&Image::empty(), Offset::ZERO), &[]).unwrap();
+    let logins = credentials::local_auth_image(log, (&Image::empty(), Offset::ZERO), &[]).unwrap();
     let logins = format!("{} user", logins.scram().keys().count());
     for (found, expected) in [
         (stops(load(false)), "record 1 of the snapshot, in the batch"),

@@ -13,7 +13,7 @@ use super::{
     KerberosIdentity, NO_SECURITY_LAYER, acquire_credentials, default_realm, display_name,
 };
 use crate::auth::jaas::{Entry, jaas_finding};
-use crate::auth::{Login, LoginError, SaslServerError, ServerExchange, ServerStep, finding};
+use crate::auth::{AuthError, Login, SaslServerError, ServerExchange, ServerStep, finding};
 use kraftd_config::{Finding, Scope, Severity};
 
 const RULES_CONFIG: &str = "sasl.kerberos.principal.to.local.rules";
@@ -78,7 +78,7 @@ enum State {
 }
 
 impl ServerExchange for Exchange {
-    fn step(&mut self, token: &[u8], _: Timestamp) -> Result<ServerStep, LoginError> {
+    fn step(&mut self, token: &[u8], _: Timestamp) -> Result<ServerStep, AuthError> {
         let result = match std::mem::replace(&mut self.state, State::Over) {
             State::Start => {
                 run_blocking(|| acquire_credentials(&self.acceptor.principal, CredUsage::Accept))
@@ -91,7 +91,7 @@ impl ServerExchange for Exchange {
             State::Over => Err(GssapiError::ExchangeOver),
         };
         // Clients receive Java's generic message.
-        result.map_err(|error| LoginError::from(SaslServerError::Gssapi(error)))
+        result.map_err(|error| AuthError::from(SaslServerError::Gssapi(error)))
     }
 }
 

@@ -15,7 +15,7 @@ use super::proxy::Proxies;
 use super::{signed, unsecured};
 use crate::auth::jaas::Entry;
 use crate::auth::{
-    JAVA_PLUGIN_RULE, Login, LoginError, SaslServerError, ServerExchange, ServerStep,
+    AuthError, JAVA_PLUGIN_RULE, Login, SaslServerError, ServerExchange, ServerStep,
 };
 use kraftd_config::jvm::{self, Options};
 use kraftd_config::report::Report;
@@ -192,12 +192,12 @@ struct Exchange {
 }
 
 impl ServerExchange for Exchange {
-    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
+    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, AuthError> {
         // After a rejection, the client acknowledges it or sends another token.
         if let Some((answer, error)) = self.refused.take()
             && (token == message::REJECTION_ACK || self.tokens_left == 0)
         {
-            return Err(LoginError {
+            return Err(AuthError {
                 message: Some(answer),
                 reason: SaslServerError::Token(error),
             });
@@ -225,7 +225,7 @@ impl ServerExchange for Exchange {
         let id = first.authorization_id;
         let name = &login.principal.name;
         if !id.is_empty() && id != name {
-            return Err(LoginError {
+            return Err(AuthError {
                 message: Some(format!(
                     "Authentication failed: Client requested an authorization id ({id}) that is \
                      different from the token's principal name ({name})"

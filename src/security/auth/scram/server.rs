@@ -9,8 +9,8 @@ use kraftd_core::types::{Principal, Timestamp};
 use super::messages::{ClientFinal, ClientFirst, encode};
 use super::{TOKEN_EXTENSION, auth_message, constant_time_eq, xor};
 use crate::auth::{
-    AccountName, Credentials, Login, LoginError, SaslServerError, ScramLogin, ServerExchange,
-    ServerStep, TokenCredential, random,
+    AccountName, AuthError, Credentials, Login, SaslServerError, ScramAuthentication,
+    ServerExchange, ServerStep, TokenCredential, random,
 };
 
 /// The longest message of a client. An exchange keeps the first message in memory, and real ones
@@ -79,7 +79,7 @@ impl Server {
         token: &[u8],
         now: Timestamp,
         nonce: &str,
-    ) -> Result<Challenge, LoginError> {
+    ) -> Result<Challenge, AuthError> {
         let first = ClientFirst::parse(token).ok_or(SaslServerError::ScramFirstMessageInvalid)?;
         let is_token = first.extension(TOKEN_EXTENSION);
         let is_token = is_token.is_some_and(|value| value.eq_ignore_ascii_case("true"));
@@ -91,7 +91,7 @@ impl Server {
         if first.authorization.is_some_and(|id| id != first.name) {
             let message = "Authentication failed: Client requested an authorization id that is \
                            different from username";
-            return Err(LoginError {
+            return Err(AuthError {
                 message: Some(message.to_owned()),
                 reason: SaslServerError::ScramAuthorizationId(name),
             });
@@ -117,7 +117,7 @@ impl Server {
         };
         if iterations < ScramMechanism::ITERATIONS_MIN {
             let min = ScramMechanism::ITERATIONS_MIN;
-            return Err(LoginError::from(SaslServerError::ScramWeakCredential {
+            return Err(AuthError::from(SaslServerError::ScramWeakCredential {
                 account: name,
                 iterations,
                 min,
@@ -139,7 +139,7 @@ impl Server {
         &self,
         challenge: Challenge,
         token: &[u8],
-    ) -> Result<ServerStep, LoginError> {
+    ) -> Result<ServerStep, AuthError> {
         let last = ClientFinal::parse(token).ok_or(SaslServerError::ScramFinalMessageInvalid)?;
         if last.nonce != challenge.nonce {
             return Err(SaslServerError::ScramNonceMismatch.into());
@@ -176,7 +176,7 @@ impl Server {
             }
             _ if !is_proven => return Err(SaslServerError::WrongPassword(name).into()),
             Account::User(user, credential) => Login {
-                scram: Some(Arc::new(ScramLogin {
+                scram: Some(Arc::new(ScramAuthentication {
                     user: user.clone(),
                     mechanism: self.mechanism,
                     credential,
@@ -200,7 +200,7 @@ impl Server {
 }
 
 impl ServerExchange for Server {
-    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, LoginError> {
+    fn step(&mut self, token: &[u8], now: Timestamp) -> Result<ServerStep, AuthError> {
         if token.len() > MESSAGE_BYTES_MAX {
             return Err(SaslServerError::ScramMessageTooLong.into());
         }

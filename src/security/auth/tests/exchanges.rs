@@ -48,8 +48,8 @@ fn mechanisms(scope: &Scope) -> Result<(Mechanisms, Vec<Finding>), Vec<Finding>>
 }
 
 /// Logs in with the client side of `scope` at its server side.
-fn log_in(scope: &Scope) -> Result<Login, LoginError> {
-    let (client, _) = ClientLogin::new(scope).unwrap();
+fn log_in(scope: &Scope) -> Result<Login, AuthError> {
+    let (client, _) = SaslCredentials::new(scope).unwrap();
     if let Some(tokens) = client.oauth() {
         let oauth::Origin::UnsecuredIssuer(own) = &tokens.origin else {
             panic!("{:?}", tokens.origin);
@@ -239,7 +239,7 @@ fn client_login_rejected_without_credentials() {
             "is not ASCII",
         ),
     ] {
-        assert_refused(ClientLogin::new(&listener(texts)), severity, key, words);
+        assert_refused(SaslCredentials::new(&listener(texts)), severity, key, words);
     }
 }
 
@@ -255,7 +255,7 @@ fn unknown_own_user_is_a_warning() {
             ("sasl.mechanism.controller.protocol", "PLAIN"),
             ("plain.sasl.jaas.config", &entry),
         ];
-        let (login, warnings) = ClientLogin::new(&listener(&texts)).unwrap();
+        let (login, warnings) = SaslCredentials::new(&listener(&texts)).unwrap();
         assert_eq!(warnings.len(), count, "{users}");
         let shown = format!("{login:?} {warnings:?}");
         assert!(!shown.contains("Tea"), "{shown}");

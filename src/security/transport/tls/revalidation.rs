@@ -50,7 +50,7 @@ impl Tls {
     }
 
     /// Whether this listener would accept `certificate` from a client that connects at `now`.
-    pub fn judge_client(
+    pub fn revalidate_client(
         &self,
         listener: &str,
         certificate: &ClientCertificate,

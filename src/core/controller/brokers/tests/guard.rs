@@ -130,7 +130,7 @@ fn sick_broker_goes_and_is_no_reserve_for_others() {
     let mut world = guarded(vec![partition(&[2, 3, 4], &[2], 2), on(&[5, 2, 3])]);
     let sick = [SickBroker {
         broker: NodeId(2),
-        illness: SickReason::Unreachable,
+        sick_reason: SickReason::Unreachable,
         peers: vec![NodeId(3), NodeId(4)],
     }];
     let mut waits = |id, sick| {

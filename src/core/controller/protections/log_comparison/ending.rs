@@ -8,7 +8,7 @@ use crate::controller::protections::DecisionDraft;
 use crate::controller::protections::broker_access::BrokerLogQueries;
 use crate::image::FoundPartition;
 use crate::records::VersionedRecord;
-use crate::records::comparison::{Compared, Comparison, ComparisonOutcome, Doubt};
+use crate::records::comparison::{Compared, Comparison, Doubt, ReplicaResult};
 use crate::records::rescue::{Candidate, Rescue};
 use crate::types::NodeId;
 use crate::types::holes::{Veto, find_veto};
@@ -95,17 +95,14 @@ fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
     let elected = elected.expect("the leader is a replica");
 
     let registered = candidates.all().map(|replica| {
-        let (standing, veto) = classify_replica(replica, elected, &candidates.choice, ending.claim);
+        let (result, veto) = classify_replica(replica, elected, &candidates.choice, ending.claim);
         // A denial ends the wait, so it is the reason for any answer that is still missing.
-        let lacks_answer = matches!(
-            standing,
-            ComparisonOutcome::Silent | ComparisonOutcome::Unfinished
-        );
+        let lacks_answer = matches!(result, ReplicaResult::Silent | ReplicaResult::Unfinished);
         let denial = (lacks_answer && candidates.is_denied).then_some(Veto::Denied);
         Compared {
             broker: replica.broker,
             end: replica.log.map(|log| log.end),
-            standing,
+            result,
             veto: veto.or(denial),
         }
     });
@@ -117,7 +114,7 @@ fn report_comparison(ending: &ComparisonEnding<'_>) -> VersionedRecord {
         .map(|&broker| Compared {
             broker,
             end: None,
-            standing: ComparisonOutcome::Down,
+            result: ReplicaResult::Down,
             veto: None,
         });
     let comparison = Comparison {
@@ -175,33 +172,33 @@ fn classify_replica(
     leader: &CandidateReplica<'_>,
     choice: &CandidateReplica<'_>,
     claim: ElectionBasis,
-) -> (ComparisonOutcome, Option<Veto>) {
+) -> (ReplicaResult, Option<Veto>) {
     let Some(log) = replica.log else {
-        let standing = if !replica.can_lead {
-            ComparisonOutcome::Down
+        let result = if !replica.can_lead {
+            ReplicaResult::Down
         } else if replica.is_awaited {
-            ComparisonOutcome::Skipped
+            ReplicaResult::Skipped
         } else {
-            ComparisonOutcome::Silent
+            ReplicaResult::Silent
         };
-        return (standing, None);
+        return (result, None);
     };
 
     // The leader's log needs no check. Nor does that of the replica that Kafka would elect: if it
     // lost, the leader's log was proven better.
     if replica.broker == leader.broker || replica.broker == choice.broker {
-        return (ComparisonOutcome::Answered, None);
+        return (ReplicaResult::Answered, None);
     }
 
     // If no other replica was running, the election has not waited for the leader's answer about
     // its log.
     let Some((leader_log, choice_log)) = leader.log.zip(choice.log) else {
-        let standing = if replica.can_lead {
-            ComparisonOutcome::Answered
+        let result = if replica.can_lead {
+            ReplicaResult::Answered
         } else {
-            ComparisonOutcome::Down
+            ReplicaResult::Down
         };
-        return (standing, None);
+        return (result, None);
     };
 
     let is_unclean = claim == ElectionBasis::FirstAvailable;
@@ -216,13 +213,13 @@ fn classify_replica(
     let has_open_questions = veto.is_err() && (has_more || is_unclean);
 
     if !has_more && !has_open_questions {
-        (ComparisonOutcome::Answered, None)
+        (ReplicaResult::Answered, None)
     } else if !replica.can_lead && proof != Ok(false) {
-        (ComparisonOutcome::Down, None)
+        (ReplicaResult::Down, None)
     } else if has_open_questions {
-        (ComparisonOutcome::Unfinished, None)
+        (ReplicaResult::Unfinished, None)
     } else {
-        (ComparisonOutcome::Unproven, veto.ok().flatten())
+        (ReplicaResult::Unproven, veto.ok().flatten())
     }
 }
 

@@ -148,18 +148,18 @@ impl ExternalBrokerMonitor {
 
         let pattern = FollowerStallPattern::new(&self.monitor, image, now);
         let mut diagnoses = pattern.diagnoses();
-        for diagnosis in &mut diagnoses {
-            let is_unclear = match diagnosis.illness {
+        for sick_broker in &mut diagnoses {
+            let is_unclear = match sick_broker.sick_reason {
                 // A broker that creates many replicas fetches for none until the last one exists.
                 // So a follower whose log is still empty does not show that its broker is sick.
                 SickReason::Hung | SickReason::Lagging => pattern
-                    .stalls_of_follower(diagnosis.broker)
+                    .stalls_of_follower(sick_broker.broker)
                     .all(|stalled| stalled.follower.log_end.is_some_and(|end| end.offset == 0)),
-                SickReason::Outdated => self.silent_brokers.contains(&diagnosis.broker),
+                SickReason::Outdated => self.silent_brokers.contains(&sick_broker.broker),
                 _ => false,
             };
             if is_unclear {
-                diagnosis.illness = SickReason::Unknown;
+                sick_broker.sick_reason = SickReason::Unknown;
             }
         }
         diagnoses

@@ -211,8 +211,8 @@ impl SickBrokerProtection {
             return IsrDecision::Allow;
         }
 
-        // A quarantined broker that loses all followers of any partition has failed its trial as a
-        // leader.
+        // A quarantined broker that loses all followers of any partition has failed its access test
+        // as a leader.
         let is_quarantined = self.quarantines.contains_key(&leader);
         if let Some(quarantine) = self.quarantines.get_mut(&leader) {
             quarantine.fail_probation(view);
@@ -357,7 +357,7 @@ impl SickBrokerProtection {
         }
 
         // A held broker applies no metadata and misses new leaders, although nothing ails it.
-        diagnoses.retain(|diagnosis| !HeldBrokers::of(view).contains(diagnosis.broker.0));
+        diagnoses.retain(|sick_broker| !HeldBrokers::of(view).contains(sick_broker.broker.0));
 
         // `FollowerStallPattern` diagnoses only active brokers, so add the hung brokers that we
         // keep fenced.
@@ -365,20 +365,21 @@ impl SickBrokerProtection {
             if self.is_fenced_and_still_hung(view, broker, quarantine) {
                 diagnoses.push(SickBroker {
                     broker,
-                    illness: SickReason::Hung,
+                    sick_reason: SickReason::Hung,
                     peers: Vec::new(),
                 });
             }
         }
 
         for new in &diagnoses {
-            let is_same = |old: &SickBroker| old.broker == new.broker && old.illness == new.illness;
+            let is_same =
+                |old: &SickBroker| old.broker == new.broker && old.sick_reason == new.sick_reason;
             if !self.diagnoses.iter().any(is_same) {
                 let id = new.broker;
-                let illness = new.illness.name();
+                let sick_reason = new.sick_reason.name();
                 let peers = list(&new.peers);
                 tracing::warn!(
-                    "Broker {id} is diagnosed as {illness}; replication is stalled with brokers \
+                    "Broker {id} is diagnosed as {sick_reason}; replication is stalled with brokers \
                      [{peers}]"
                 );
             }
@@ -427,8 +428,8 @@ impl SickBrokerProtection {
         // Only one action writes records in each call, so that no partition gets two changes that
         // start from the same state.
         let mut records = Vec::new();
-        for diagnosis in self.diagnoses.clone() {
-            let Some(broker) = view.image.broker(diagnosis.broker) else {
+        for sick_broker in self.diagnoses.clone() {
+            let Some(broker) = view.image.broker(sick_broker.broker) else {
                 continue;
             };
             if !broker.is_active()
@@ -438,13 +439,13 @@ impl SickBrokerProtection {
                 continue;
             }
 
-            match diagnosis.illness {
+            match sick_broker.sick_reason {
                 SickReason::Hung => self.start_quarantine(view, broker, SickReason::Hung),
                 SickReason::Unreachable => {
                     let is_confirmed = self.unreachable_leader_check.confirm_leader_unreachable(
                         view,
                         &self.monitor,
-                        diagnosis.broker,
+                        sick_broker.broker,
                         &mut records,
                     );
                     if is_confirmed {
@@ -512,17 +513,17 @@ impl SickBrokerProtection {
     }
 
     /// Puts `broker` in quarantine, or restarts its quarantine, which begins to move its leaders.
-    fn start_quarantine(&mut self, view: &View<'_>, broker: &Broker, illness: SickReason) {
+    fn start_quarantine(&mut self, view: &View<'_>, broker: &Broker, sick_reason: SickReason) {
         let id = broker.id;
         let quarantine = self.quarantines.entry(id).or_insert_with(|| {
             tracing::warn!(
                 "Broker {id} is {}; moving leadership away from it",
-                illness.name()
+                sick_reason.name()
             );
             let past = self.past_quarantines.remove(&id);
             Quarantine::new(view, past.map_or(0, |past| past.failures))
         });
-        quarantine.on_verdict(view, broker, illness);
+        quarantine.on_verdict(view, broker, sick_reason);
     }
 
     /// Returns the records that remove broker `id` from the ISRs in which it lags, where the ISR

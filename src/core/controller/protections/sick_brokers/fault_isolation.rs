@@ -133,9 +133,9 @@ impl UnreachableLeaderCheck {
         now: Instant,
     ) {
         let is_explained = |id: NodeId| {
-            diagnoses
-                .iter()
-                .any(|diagnosis| diagnosis.illness != SickReason::Unknown && diagnosis.broker == id)
+            diagnoses.iter().any(|sick_broker| {
+                sick_broker.sick_reason != SickReason::Unknown && sick_broker.broker == id
+            })
         };
         followers.retain(|id| !is_explained(*id));
 
@@ -149,8 +149,8 @@ impl UnreachableLeaderCheck {
     /// unreachable.
     pub(super) fn drop_obsolete_fetch_tests(&mut self, diagnoses: &[SickBroker]) {
         self.fetch_tests.retain(|suspect, _| {
-            diagnoses.iter().any(|diagnosis| {
-                diagnosis.broker == *suspect && diagnosis.illness == SickReason::Unreachable
+            diagnoses.iter().any(|sick_broker| {
+                sick_broker.broker == *suspect && sick_broker.sick_reason == SickReason::Unreachable
             })
         });
     }

@@ -18,7 +18,7 @@ use crate::types::{BrokerEpoch, Instant, SickReason};
 #[derive(Clone, Copy, Debug)]
 struct BrokerEpochDiagnosis {
     broker_epoch: BrokerEpoch,
-    illness: SickReason,
+    sick_reason: SickReason,
 }
 
 /// Whether a broker is removed from `kraftd.sick.brokers` now.
@@ -37,8 +37,8 @@ pub(super) struct Quarantine {
     verdict: Option<BrokerEpochDiagnosis>,
     /// The metadata offset that the broker must apply before it is unfenced or tried as a leader.
     pub required_offset: i64,
-    /// How often the broker has failed a trial as a leader or has fallen sick again. This sets the
-    /// backoff before its next trial.
+    /// How often the broker has failed an access test as a leader or has fallen sick again. This
+    /// sets the backoff before its next access test.
     pub failures: u32,
     next_probation_at: Instant,
     probation: Option<FollowerFetchTest>,
@@ -61,13 +61,13 @@ impl Quarantine {
     }
 
     /// Restarts the quarantine after a new diagnosis, and begins to move the broker's leaders. A
-    /// running trial as a leader counts as failed.
-    pub(super) fn on_verdict(&mut self, view: &View<'_>, broker: &Broker, illness: SickReason) {
+    /// running access test as a leader counts as failed.
+    pub(super) fn on_verdict(&mut self, view: &View<'_>, broker: &Broker, sick_reason: SickReason) {
         self.fail_probation(view);
         *self = Self {
             verdict: Some(BrokerEpochDiagnosis {
                 broker_epoch: broker.epoch,
-                illness,
+                sick_reason,
             }),
             evacuation: Some(Evacuation::default()),
             ..Self::new(view, self.failures)
@@ -77,11 +77,11 @@ impl Quarantine {
     /// Withdraws the diagnosis "hung", because the broker has applied more metadata.
     pub(super) fn on_metadata_applied(&mut self) {
         self.verdict
-            .take_if(|verdict| verdict.illness == SickReason::Hung);
+            .take_if(|verdict| verdict.sick_reason == SickReason::Hung);
     }
 
-    /// Ends the broker's trial as a leader as failed, if one is running, and extends the backoff
-    /// before the next trial.
+    /// Ends the broker's access test as a leader as failed, if one is running, and extends the
+    /// backoff before the next access test.
     pub(super) fn fail_probation(&mut self, view: &View<'_>) {
         let Some(probation) = self.probation.take() else {
             return;
@@ -108,17 +108,23 @@ impl Quarantine {
         broker: &Broker,
     ) -> Vec<VersionedRecord> {
         // A diagnosis does not carry over to a restarted broker.
-        let illness = self
+        let sick_reason = self
             .verdict
             .filter(|verdict| verdict.broker_epoch == broker.epoch)
-            .map(|verdict| verdict.illness);
+            .map(|verdict| verdict.sick_reason);
         let probation_partition = self.probation.map(|probation| probation.partition);
 
         let mut records = Vec::new();
         let status = if broker.is_active()
             && let Some(evacuation) = &mut self.evacuation
         {
-            evacuation.step(planner, broker, illness, probation_partition, &mut records)
+            evacuation.step(
+                planner,
+                broker,
+                sick_reason,
+                probation_partition,
+                &mut records,
+            )
         } else {
             EvacuationStatus::Finished
         };
@@ -126,14 +132,14 @@ impl Quarantine {
         if status == EvacuationStatus::Finished {
             self.evacuation = None;
             self.verdict
-                .take_if(|verdict| verdict.illness != SickReason::Hung);
+                .take_if(|verdict| verdict.sick_reason != SickReason::Hung);
         }
         records
     }
 
     /// Advances the quarantine at each periodic health check, and returns whether it ends. This
     /// restarts the pass that moves the broker's leaders away. It also evaluates the broker's
-    /// running trial as a leader, or adds the start of one to `records`.
+    /// running access test as a leader, or adds the start of one to `records`.
     pub(super) fn advance_quarantine_and_decide_release(
         &mut self,
         planner: &FailoverPlanner<'_>,
@@ -168,8 +174,8 @@ impl Quarantine {
             return ReleaseDecision::KeepInQuarantine;
         }
 
-        // The broker's trial as a leader starts only if `records` is empty, so no partition changes
-        // twice.
+        // The broker's access test as a leader starts only if `records` is empty, so no partition
+        // changes twice.
         if !has_recovered || now < self.next_probation_at || !records.is_empty() {
             return ReleaseDecision::KeepInQuarantine;
         }
@@ -190,8 +196,8 @@ impl Quarantine {
         }
         records.extend(self.start_probation(planner, broker));
 
-        // A broker that shares no partition with another broker could never pass a trial as a
-        // leader, so it is released without one.
+        // A broker that shares no partition with another broker could never pass an access test as
+        // a leader, so it is released without one.
         let is_shared = |found: FoundPartition<'_>| {
             let replicas = found.state.replicas();
             replicas.len() > 1 && replicas.contains(&broker.id.0)
@@ -264,8 +270,9 @@ fn choose_probation_partition<'a>(
                 .all(|member| planner.is_applying_metadata(*member))
     };
 
-    // The trial is short if the ISR can spare a follower, whose return then shows that the leader
-    // works. A partition that prefers this broker as its leader need not move again afterwards.
+    // The access test is short if the ISR can spare a follower, whose return then shows that the
+    // leader works. A partition that prefers this broker as its leader need not move again
+    // afterwards.
     let drawbacks = |found: &FoundPartition<'_>| {
         let lacks_spare_follower = !planner.has_spare_follower(*found);
         let prefers_other_leader = found.state.replicas().first() != Some(&id);
@@ -288,7 +295,7 @@ fn choose_probation_partition<'a>(
 }
 
 /// Whether log end offset queries show a stalled follower in the partition that the broker leads on
-/// trial.
+/// access test.
 fn has_stalled_follower(planner: &FailoverPlanner<'_>, probation: FollowerFetchTest) -> bool {
     let thresholds = planner.monitor.thresholds;
     let now = planner.view.now.instant;

@@ -389,7 +389,7 @@ impl<'a> FollowerStallPattern<'a> {
     }
 
     /// The most serious illness that fits the broker, without regard to other brokers' diagnoses.
-    fn illness(&self, id: NodeId) -> Option<SickReason> {
+    fn sick_reason(&self, id: NodeId) -> Option<SickReason> {
         let is_applying_large_change = self
             .monitor
             .applied_offset(id)
@@ -415,40 +415,40 @@ impl<'a> FollowerStallPattern<'a> {
 
     /// The diagnoses of the active brokers that seem sick, in the order of their ids.
     pub(super) fn diagnoses(&self) -> Vec<SickBroker> {
-        let mut illnesses: BTreeMap<_, _> = self
+        let mut sick_reasons: BTreeMap<_, _> = self
             .active_brokers()
-            .filter_map(|id| Some((id, self.illness(id)?)))
+            .filter_map(|id| Some((id, self.sick_reason(id)?)))
             .collect();
 
         // A follower is not to blame for a stall behind a hung or unreachable leader.
         let failed_leaders = sorted_unique(
-            illnesses
+            sick_reasons
                 .iter()
-                .filter(|(_, illness)| {
-                    matches!(illness, SickReason::Hung | SickReason::Unreachable)
+                .filter(|(_, sick_reason)| {
+                    matches!(sick_reason, SickReason::Hung | SickReason::Unreachable)
                 })
                 .map(|(id, _)| *id),
         );
         let is_explained =
             |stalled: &ConfirmedStall<'_>| failed_leaders.binary_search(&stalled.leader).is_ok();
-        illnesses.retain(|id, illness| {
-            *illness != SickReason::Lagging || !self.stalls_of_follower(*id).all(is_explained)
+        sick_reasons.retain(|id, sick_reason| {
+            *sick_reason != SickReason::Lagging || !self.stalls_of_follower(*id).all(is_explained)
         });
 
         // Too many sick brokers point to a common cause, so none of them gets the blame.
-        let actionable: Vec<_> = illnesses
+        let actionable: Vec<_> = sick_reasons
             .values_mut()
-            .filter(|illness| **illness != SickReason::Outdated)
+            .filter(|sick_reason| **sick_reason != SickReason::Outdated)
             .collect();
         if actionable.len() > max_sick_brokers(self.image) {
-            for illness in actionable {
-                *illness = SickReason::Unknown;
+            for sick_reason in actionable {
+                *sick_reason = SickReason::Unknown;
             }
         }
 
         for stalled in self.by_follower.values().flatten() {
             if !is_explained(stalled) && self.is_stall_worth_reporting(stalled) {
-                illnesses
+                sick_reasons
                     .entry(stalled.follower.id)
                     .or_insert(SickReason::Unknown);
             }
@@ -456,26 +456,27 @@ impl<'a> FollowerStallPattern<'a> {
 
         // The diagnosis "outdated" means that the broker applies no metadata but still replicates.
         // A stall as a follower contradicts that.
-        for (id, illness) in &mut illnesses {
-            if *illness == SickReason::Outdated && self.leaders_stalled_behind.contains_key(id) {
-                *illness = SickReason::Unknown;
+        for (id, sick_reason) in &mut sick_reasons {
+            if *sick_reason == SickReason::Outdated && self.leaders_stalled_behind.contains_key(id)
+            {
+                *sick_reason = SickReason::Unknown;
             }
         }
 
-        illnesses
+        sick_reasons
             .into_iter()
-            .map(|(broker, illness)| SickBroker {
+            .map(|(broker, sick_reason)| SickBroker {
                 broker,
-                illness,
-                peers: self.brokers_involved_in_stalls(broker, illness),
+                sick_reason,
+                peers: self.brokers_involved_in_stalls(broker, sick_reason),
             })
             .collect()
     }
 
     /// The leaders behind which `broker` stalls, or, if it is unreachable, the followers that stall
     /// behind it.
-    fn brokers_involved_in_stalls(&self, broker: NodeId, illness: SickReason) -> Vec<NodeId> {
-        match illness {
+    fn brokers_involved_in_stalls(&self, broker: NodeId, sick_reason: SickReason) -> Vec<NodeId> {
+        match sick_reason {
             SickReason::Unreachable => sorted_unique(
                 self.stalls_behind_leader(broker)
                     .map(|stalled| stalled.follower.id),

@@ -73,14 +73,17 @@ fn peek_returns_the_needed_bytes() {
     let bytes = hex(NO_OP);
     for end in 0..HEADER_BYTES {
         let bytes_needed = HEADER_BYTES;
-        assert_eq!(peek(&bytes[..end]), Peek::Partial { bytes_needed });
+        assert_eq!(peek(&bytes[..end]), PeekResult::Partial { bytes_needed });
     }
     for end in HEADER_BYTES..bytes.len() {
-        assert_eq!(peek(&bytes[..end]), Peek::Partial { bytes_needed: 72 });
+        assert_eq!(
+            peek(&bytes[..end]),
+            PeekResult::Partial { bytes_needed: 72 }
+        );
     }
     let mut more = bytes.clone();
     more.extend_from_slice(&bytes[..20]);
-    assert!(matches!(peek(&more), Peek::Batch(header) if header.size() == 72));
+    assert!(matches!(peek(&more), PeekResult::Batch(header) if header.size() == 72));
 }
 
 #[test]
@@ -88,11 +91,14 @@ fn peek_detects_garbage_early() {
     let mut bytes = hex(NO_OP);
     bytes.truncate(17);
     bytes[16] = 1;
-    assert_eq!(peek(&bytes), Peek::Garbage(BatchFault::Magic(1)));
+    assert_eq!(peek(&bytes), PeekResult::Garbage(BatchFault::Magic(1)));
     bytes.truncate(12);
     for length in [i32::MIN, -1, 0, 48, 64 * 1024 * 1024, i32::MAX] {
         bytes[8..12].copy_from_slice(&length.to_be_bytes());
-        assert_eq!(peek(&bytes), Peek::Garbage(BatchFault::Length(length)));
+        assert_eq!(
+            peek(&bytes),
+            PeekResult::Garbage(BatchFault::Length(length))
+        );
     }
 }
 

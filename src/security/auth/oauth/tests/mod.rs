@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::claims::Jwt;
 use super::{KeySet, Origin, TokenSource, Validator};
 use crate::auth::tests::{entry, oauth};
-use crate::auth::{Login, LoginError, ServerStep};
+use crate::auth::{AuthError, Login, ServerStep};
 
 type Texts = BTreeMap<String, String>;
 
@@ -71,7 +71,7 @@ fn answer(
     validator: Option<&Arc<Validator>>,
     messages: &str,
     now: Timestamp,
-) -> Option<Result<ServerStep, LoginError>> {
+) -> Option<Result<ServerStep, AuthError>> {
     let mut exchange = validator?.start();
     let messages: Vec<String> = serde_json::from_str(messages).unwrap();
     let answers = messages.iter();

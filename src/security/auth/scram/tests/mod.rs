@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use super::messages::{ClientFinal, ClientFirst, ServerFinal, ServerFirst};
 use super::*;
 use crate::auth::{
-    ClientExchange, Credentials, LoginError, ServerExchange, ServerStep, TokenCredential,
+    AuthError, ClientExchange, Credentials, ServerExchange, ServerStep, TokenCredential,
 };
 
 const NOW: Timestamp = Timestamp(1_000);
@@ -149,7 +149,7 @@ fn client_messages_match_java() {
 }
 
 /// Runs a login; the error is the server's.
-fn log_in(server: &mut Server, mut client: Client) -> Result<crate::auth::Login, LoginError> {
+fn log_in(server: &mut Server, mut client: Client) -> Result<crate::auth::Login, AuthError> {
     let mut token = Vec::new();
     loop {
         token = client.step(&token).unwrap().unwrap();

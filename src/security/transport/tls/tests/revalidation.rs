@@ -37,13 +37,13 @@ async fn reports_of_two_controllers_predict_the_handshake() {
                 let passes = accept(&follower, keystore).await.is_some();
                 outcomes.push(passes);
 
-                let reported = leader.judge_client("L", &certificate, UnixTime::now());
+                let reported = leader.revalidate_client("L", &certificate, UnixTime::now());
                 let digest = follower.truststore_digest("L").unwrap();
                 let case = format!("{keystore} at {truststore}");
                 assert_eq!(digest.trusts(&reported.unwrap()), passes, "{case}");
 
                 // To the leader, a reload makes the same difference.
-                let reloaded = follower.judge_client("L", &certificate, UnixTime::now());
+                let reloaded = follower.revalidate_client("L", &certificate, UnixTime::now());
                 assert_eq!(reloaded.unwrap().state.is_accepted(), passes, "{case}");
             }
         }
@@ -66,7 +66,7 @@ async fn certificates_expire_while_they_are_in_use() {
             CredentialState::CertificateExpired,
         ),
     ] {
-        let of_client = server.judge_client("L", &certificate, time).unwrap();
+        let of_client = server.revalidate_client("L", &certificate, time).unwrap();
         assert_eq!(of_client.state, expected);
         assert_eq!(server.own_credential("L", time).unwrap().state, expected);
     }

@@ -6,7 +6,7 @@ use crate::controller::partitions::election::UNCLEAN_ELECTION_CONFIG;
 use crate::controller::periodic;
 use crate::controller::tests::{World, partition};
 use crate::keys::BROKER;
-use crate::records::comparison::{Comparison, ComparisonOutcome};
+use crate::records::comparison::{Comparison, ReplicaResult};
 use crate::types::Uuid;
 use crate::types::holes::Veto;
 use crate::types::log_end::{Details, FoundBatch, LogAnswer, LogQuery, LogSize, NoLogEnd};
@@ -69,7 +69,7 @@ impl World {
 
 #[test]
 fn check_that_does_not_pass_leaves_the_choice_and_its_reason() {
-    use ComparisonOutcome::{Answered, Unfinished, Unproven};
+    use ReplicaResult::{Answered, Unfinished, Unproven};
     let sizes_denied: Brokers = |query| {
         changed(query, |_, details| {
             details.size = details.size.and(Some(LogSize::Denied));
@@ -90,7 +90,7 @@ fn check_that_does_not_pass_leaves_the_choice_and_its_reason() {
         }
     };
 
-    for (brokers, leader, standing, veto) in [
+    for (brokers, leader, result, veto) in [
         ((|query| Some(intact(query))) as Brokers, 2, Answered, None),
         (sizes_denied, 3, Unproven, Some(Veto::Denied)),
         (batches_fail, 3, Unproven, Some(Veto::Failed)),
@@ -103,8 +103,8 @@ fn check_that_does_not_pass_leaves_the_choice_and_its_reason() {
 
         let mut replicas = ending.replicas.iter();
         let rival = replicas.find(|replica| replica.broker == 2).unwrap();
-        let found = (ending.leader, rival.standing, rival.veto);
-        assert_eq!(found, (leader, standing, veto));
+        let found = (ending.leader, rival.result, rival.veto);
+        assert_eq!(found, (leader, result, veto));
     }
 }
 

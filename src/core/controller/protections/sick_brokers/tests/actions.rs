@@ -38,7 +38,7 @@ fn each_pattern_without_a_failed_leader_has_its_verdict() {
         let diagnoses = cluster.world.soft.protections.sick_brokers.diagnoses();
         let verdicts = diagnoses
             .iter()
-            .map(|diagnosis| (diagnosis.broker.0, diagnosis.illness));
+            .map(|sick_broker| (sick_broker.broker.0, sick_broker.sick_reason));
         assert_eq!(Vec::from_iter(verdicts), expected, "{faults:?}");
     }
 }

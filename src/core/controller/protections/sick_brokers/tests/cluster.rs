@@ -136,7 +136,7 @@ impl Cluster {
         }
         let diagnoses = self.world.soft.protections.sick_brokers.diagnoses().iter();
         self.verdicts
-            .extend(diagnoses.map(|it| (it.broker.0, it.illness)));
+            .extend(diagnoses.map(|it| (it.broker.0, it.sick_reason)));
     }
 
     fn replicate(&mut self, index: usize) {

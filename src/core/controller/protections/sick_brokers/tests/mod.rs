@@ -23,7 +23,7 @@ const FAULTS: [(Fault, SickReason, u64); 3] = [
 
 #[test]
 fn leaders_move_and_return() {
-    for (fault, illness, seconds) in FAULTS {
+    for (fault, sick_reason, seconds) in FAULTS {
         for (has_login, mut it) in Cluster::all("failover") {
             it.faults[1] = fault;
             let has_moved = it.within(if has_login { seconds } else { 60 }, |it| {
@@ -32,7 +32,7 @@ fn leaders_move_and_return() {
             assert!(has_moved, "{fault:?} {has_login} {:?}", it.verdicts);
             it.world.reset_soft();
             let is_wrong = |it: &Cluster| {
-                it.is_fenced(1) != (illness == SickReason::Hung) || it.world.led_by(1) > 1
+                it.is_fenced(1) != (sick_reason == SickReason::Hung) || it.world.led_by(1) > 1
             };
             assert!(!it.within(600, is_wrong), "{fault:?} {has_login}");
             it.faults[1] = Fault::None;
@@ -43,7 +43,7 @@ fn leaders_move_and_return() {
 
 #[test]
 fn report_names_the_broker_and_moves_nothing() {
-    for (fault, illness, _) in FAULTS {
+    for (fault, sick_reason, _) in FAULTS {
         for (has_login, mut it) in Cluster::all("report") {
             it.faults[1] = fault;
             assert!(!it.within(200, |it| it.world.led_by(1) != 2 || it.has_list()));
@@ -54,10 +54,10 @@ fn report_names_the_broker_and_moves_nothing() {
                 .sick_brokers
                 .diagnoses()
                 .iter()
-                .map(|it| (it.broker.0, it.illness));
+                .map(|it| (it.broker.0, it.sick_reason));
             assert_eq!(
                 Vec::from_iter(last),
-                [(1, illness)],
+                [(1, sick_reason)],
                 "{fault:?} {has_login}"
             );
             assert!(
