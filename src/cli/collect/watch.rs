@@ -7,7 +7,7 @@ use kraftd_common::Failure;
 use kraftd_common::reason::Reason;
 use kraftd_core::controller::protections::{ProtectionPolicy, SickBrokerAction};
 use kraftd_core::image::Image;
-use kraftd_core::types::{BrokerEpoch, NodeId, SickBroker};
+use kraftd_core::types::{BrokerEpoch, SickBroker};
 use kraftd_diagnosis::facts::broker::{BrokerFacts, BrokerRun, Brokers, MEASURING_MS_MIN};
 use kraftd_diagnosis::facts::poller::job::{Pace, PollerOptions};
 use kraftd_diagnosis::facts::poller::{BrokerPoller, MeasuringWait};

@@ -188,7 +188,8 @@ checks! {
         /// All brokers of an offline partition are running, but none is eligible to lead.
         NoCandidate "no-candidate" Unhealthy [Metadata] => KraftPartitionsOffline;
         /// A partition is offline while a kraftd controller compares the replicas' logs.
-        ComparingReplicas "comparing-replicas" Unhealthy [Metadata Leader] => KraftPartitionsOffline;
+        ComparingReplicas "comparing-replicas" Unhealthy [Metadata Leader]
+            => KraftPartitionsOffline;
         /// A reassignment added replicas, which raised the effective minimum ISR above the ISR
         /// size.
         ReassignmentBlocksWrites "reassignment-blocks-writes" Unhealthy [Moves TopicSettings]

@@ -273,7 +273,7 @@ impl Brokers {
                     connect_with_retry(&pool, &to, has_tls, has_failed).await,
                     true,
                 );
-                (to.id.0, facts)
+                (to.id, facts)
             })
         });
 

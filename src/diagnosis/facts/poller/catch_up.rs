@@ -119,7 +119,7 @@ impl ReplicaGroup {
             value.saturating_mul(sample_size + self.unsampled_count as i64) / sample_size
         };
         Some(Progress {
-            broker: broker.0,
+            broker,
             epoch: self.epoch.0,
             is_move,
             lag: extrapolate(self.lag()),

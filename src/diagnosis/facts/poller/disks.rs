@@ -543,7 +543,7 @@ impl BrokerPoll for DiskPoll {
     }
 
     fn add_to_facts(&self, facts: &mut BrokerFacts, context: &PollContext<'_>) {
-        let broker = context.broker.0;
+        let broker = context.broker;
         let with_broker = |disks: &[Disk]| {
             let disks = disks.iter().cloned();
             Vec::from_iter(disks.map(|disk| Disk { broker, ..disk }))

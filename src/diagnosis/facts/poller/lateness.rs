@@ -191,14 +191,14 @@ impl LatenessTracker {
         let suspects = self.recently_late_followers(now);
         let mut slow_followers =
             Vec::from_iter(suspects.filter_map(|(id, samples)| confirmed_slowness(id, samples)));
-        let slow_ids = BTreeSet::from_iter(slow_followers.iter().map(|slow| NodeId(slow.broker)));
+        let slow_ids = BTreeSet::from_iter(slow_followers.iter().map(|slow| slow.broker));
 
         // Network distance explains a slow follower if all leaders at which it was late are in
         // other racks. In addition, all followers in its rack must be slow, or its round trip time
         // must be long.
         let rack_of = |id: NodeId| image.broker(id)?.rack.as_deref();
         for slow in &mut slow_followers {
-            let broker = NodeId(slow.broker);
+            let broker = slow.broker;
             let rack = rack_of(broker);
             let followers_in_rack = Vec::from_iter(
                 self.samples_by_follower
@@ -206,9 +206,7 @@ impl LatenessTracker {
                     .filter(|id| rack_of(**id) == rack),
             );
             let is_whole_rack_slow = followers_in_rack.len() > 1
-                && followers_in_rack
-                    .iter()
-                    .all(|id| slow_ids.contains(&NodeId(**id)));
+                && followers_in_rack.iter().all(|id| slow_ids.contains(*id));
 
             let follower_and_nearest_ms = self
                 .shortest_round_trip_ms
@@ -219,7 +217,7 @@ impl LatenessTracker {
             });
 
             slow.is_distant = rack.is_some()
-                && slow.leaders.iter().all(|id| rack_of(NodeId(*id)) != rack)
+                && slow.leaders.iter().all(|id| rack_of(*id) != rack)
                 && (is_whole_rack_slow || is_far);
             slow.leaders.truncate(REPORTED_LEADERS_MAX);
         }
@@ -252,8 +250,8 @@ fn confirmed_slowness(broker: NodeId, mut samples: Vec<&Sample>) -> Option<Slown
     let is_confirmed =
         late_seconds.len() >= LATE_SECONDS_MIN && outlier_percents(&samples).is_some();
     is_confirmed.then(|| Slowness {
-        broker: broker.0,
-        leaders: delays_by_leader.into_keys().map(|id| id.0).collect(),
+        broker,
+        leaders: delays_by_leader.into_keys().collect(),
         late_percent: late_percents.follower as i32,
         others_percent: late_percents.others as i32,
         ..Slowness::default()

@@ -462,7 +462,7 @@ impl BrokerPoller {
                 facts.replication = Fact::new(replication, replication_poll.gap(&context));
             }
             broker.outage.update_failures(&mut facts);
-            brokers.insert(id.0, facts);
+            brokers.insert(*id, facts);
 
             if let Some(response_ms) = broker.polls.responses.slowest_response_ms(&context) {
                 slowest_response_ms.insert(*id, response_ms);

@@ -124,11 +124,11 @@ impl ReplicationPoll {
     pub(super) fn results(&self, image: &Image, now: Instant) -> BTreeMap<NodeId, Replication> {
         let mut results = BTreeMap::<NodeId, Replication>::new();
         for slowness in self.lateness.slow_followers(image, now) {
-            let replication = results.entry(NodeId(slowness.broker)).or_default();
+            let replication = results.entry(slowness.broker).or_default();
             replication.slowness = Some(slowness);
         }
         for progress in self.catch_up.progress(now) {
-            let replication = results.entry(NodeId(progress.broker)).or_default();
+            let replication = results.entry(progress.broker).or_default();
             replication.progress.push(progress);
         }
         results

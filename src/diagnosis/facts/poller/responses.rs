@@ -67,7 +67,7 @@ pub fn add_slow_responses(brokers: &mut Brokers, slowest_ms_by_broker: &BTreeMap
             response_ms,
             peer_median_response_ms: peer_median_ms,
         });
-        brokers.entry(id.0).or_default().slow_response = Fact::Known(slow_response);
+        brokers.entry(*id).or_default().slow_response = Fact::Known(slow_response);
     }
 }
 

@@ -45,7 +45,7 @@ impl SamplingRound {
     /// The brokers that may be sick, but have no diagnosis yet.
     pub fn suspected_brokers(&self, has_sampling_ended: bool) -> Fact<SuspectedBrokers> {
         let suspects = SuspectedBrokers {
-            brokers: self.stalled_followers.clone(),
+            brokers: self.stalled_followers.iter().copied().map(NodeId).collect(),
             has_sampling_ended,
         };
         Fact::new(suspects, self.failure.clone())

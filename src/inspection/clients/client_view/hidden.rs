@@ -119,7 +119,7 @@ impl HiddenTopics {
         self.denied.contains(name)
     }
 
-    pub(super) fn brokers_without_list(&self) -> BTreeSet<i32> {
+    pub(super) fn brokers_without_list(&self) -> BTreeSet<NodeId> {
         let all = self.brokers.iter();
         all.filter_map(|(id, entry)| entry.cannot_list.then_some(*id))
             .collect()

@@ -276,7 +276,7 @@ impl ClientView {
 
         let ids = self.image.brokers().keys();
         let limits = &mut self.limits;
-        limits.hidden_topic_counts = ids.map(|id| (id.0, self.hidden.count(*id))).collect();
+        limits.hidden_topic_counts = ids.map(|id| (*id, self.hidden.count(*id))).collect();
         limits.brokers_without_topic_list = self.hidden.brokers_without_list();
         if limits.knows_acls
             && limits.may_describe_all_topics.is_none()

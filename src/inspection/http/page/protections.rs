@@ -95,21 +95,17 @@ pub(super) fn section(page: &Page<'_>) -> Html {
 /// Renders each state that the protection has at some voter. The voters are named unless all have
 /// the same state.
 fn state_cell(page: &Page<'_>, table: &ProtectionTable, protection: Protection) -> Html {
-    let groups = ProtectionState::ALL.map(|protection_state| {
-        (
-            protection_state,
-            voters_with(table, protection, protection_state),
-        )
-    });
+    let groups = ProtectionState::ALL
+        .map(|group_state| (group_state, voters_with(table, protection, group_state)));
 
     html! {
-        @for (protection_state, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
+        @for (group_state, ids) in groups.iter().filter(|(_, ids)| !ids.is_empty()) {
             div {
-                @match protection_state {
-                    ProtectionState::On => (state(page.healthy_severity(), protection_state.name())),
-                    ProtectionState::Off => (state(Severity::Degraded, protection_state.name())),
-                    ProtectionState::Unknown => (state(Severity::Unknown, protection_state.name())),
-                    ProtectionState::Unused => span.state { (protection_state.name()) },
+                @match group_state {
+                    ProtectionState::On => (state(page.healthy_severity(), group_state.name())),
+                    ProtectionState::Off => (state(Severity::Degraded, group_state.name())),
+                    ProtectionState::Unknown => (state(Severity::Unknown, group_state.name())),
+                    ProtectionState::Unused => span.state { (group_state.name()) },
                 }
                 @if ids.len() < table.states_by_voter.len() {
                     " at " (form(ids.len(), "voter", "voters")) " " (list(ids))

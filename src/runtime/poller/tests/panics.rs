@@ -49,7 +49,7 @@ fn panic_is_the_outcome_of_a_job() {
         loop {
             runner.next_event(|| (image.clone(), None)).await;
             let brokers = runner.poller.facts(runner.input(&image, None));
-            if brokers[&1].disks.gap() == Some(&panic) {
+            if brokers[&NodeId(1)].disks.gap() == Some(&panic) {
                 break;
             }
         }

@@ -379,8 +379,8 @@ impl SickBrokerProtection {
                 let sick_reason = new.sick_reason.name();
                 let peers = list(&new.peers);
                 tracing::warn!(
-                    "Broker {id} is diagnosed as {sick_reason}; replication is stalled with brokers \
-                     [{peers}]"
+                    "Broker {id} is diagnosed as {sick_reason}; replication is stalled with \
+                     brokers [{peers}]"
                 );
             }
         }
