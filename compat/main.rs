@@ -25,4 +25,5 @@ mod platforms;
 mod power_cuts;
 mod procedure_errors;
 mod quorum;
+mod runbooks;
 mod secure;

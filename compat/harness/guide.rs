@@ -5,12 +5,15 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use std::{fs, thread};
+use std::{fmt, fs, thread};
 
 use super::driver::Driver;
 use super::java::{shell, tool_script};
 use super::machine::Machine;
 use super::process::{Ended, Server, run};
+
+const GUIDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guide");
+const SECTION_START: &str = "\n## ";
 
 /// Runs the script in the shell's next argument, and ends it in time: the guide's commands can
 /// wait for ever.
@@ -45,9 +48,8 @@ impl Block {
     }
 
     fn code(self, language: &str) -> String {
-        let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guide");
-        let page = fs::read_to_string(guide.join(self.page)).expect("a page of the guide");
-        let mut sections = page.split("\n## ");
+        let page = fs::read_to_string(Path::new(GUIDE).join(self.page)).expect("a page");
+        let mut sections = page.split(SECTION_START);
         let section = sections.find(|section| section.lines().next() == Some(self.heading));
         let fence = format!("```{language}\n");
         let rest = section.and_then(|section| section.split(&fence).nth(self.position + 1));
@@ -56,6 +58,35 @@ impl Block {
         let text = text.unwrap_or_else(|| panic!("\"{heading}\" has no block {position}"));
         text.to_owned()
     }
+
+    /// The places of all `sh` blocks of the guide but these, each as `PAGE: HEADING (POSITION)`.
+    pub(crate) fn places_except(known: &[Self]) -> Vec<String> {
+        let mut places = Vec::new();
+        for entry in fs::read_dir(GUIDE).expect("the guide") {
+            let entry = entry.expect("an entry");
+            let page = entry.file_name().to_string_lossy().into_owned();
+            let text = fs::read_to_string(entry.path()).expect("a page");
+            for section in text.split(SECTION_START) {
+                let heading = section.lines().next().unwrap_or_default();
+                let positions = 0..section.matches("```sh\n").count();
+                places.extend(positions.map(|position| place(&page, heading, position)));
+            }
+        }
+
+        let known = Vec::from_iter(known.iter().map(Self::to_string));
+        places.retain(|place| !known.contains(place));
+        places
+    }
+}
+
+impl fmt::Display for Block {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&place(self.page, self.heading, self.position))
+    }
+}
+
+fn place(page: &str, heading: &str, position: usize) -> String {
+    format!("{page}: {heading} ({position})")
 }
 
 /// An operator's shell, which finds `kraftd` and Kafka's scripts, and has the guide's variables.
