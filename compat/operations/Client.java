@@ -3,7 +3,6 @@ import java.util.*;
 import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
-import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.TopicExistsException;
@@ -26,10 +25,6 @@ public class Client {
                     case "create" -> create(admin, in.next());
                     case "produce" -> produce(config, in.next(), in.next());
                     case "consume" -> consume(config, in.next());
-                    case "commit" -> admin.alterConsumerGroupOffsets("group", Map.of(
-                        new TopicPartition(in.next(), 0), new OffsetAndMetadata(in.nextLong()))).all().get();
-                    case "committed" -> admin.listConsumerGroupOffsets("group").partitionsToOffsetAndMetadata()
-                        .get().get(new TopicPartition(in.next(), 0)).offset();
                     default -> throw new IllegalArgumentException("unknown command");
                 });
             }

@@ -18,16 +18,8 @@ CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
 TIMEOUT = 300
 KAFKA = os.environ.get("KAFKA") or "4.4.0"
 assert KAFKA in ("3.9.2", "4.4.0"), f"KAFKA={KAFKA} is neither 3.9.2 nor 4.4.0"
-MOVED = "kafka.admin" if KAFKA == "3.9.2" else "org.apache.kafka.tools"
 SCRIPTS = {
     "kafka-server-start.sh": "kafka.Kafka",
-    "kafka-acls.sh": f"{MOVED}.AclCommand",
-    "kafka-configs.sh": f"{MOVED}.ConfigCommand",
-    "kafka-cluster.sh": "org.apache.kafka.tools.ClusterTool",
-    "kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-    "kafka-features.sh": "org.apache.kafka.tools.FeatureCommand",
-    "kafka-metadata-quorum.sh": "org.apache.kafka.tools.MetadataQuorumCommand",
-    "kafka-reassign-partitions.sh": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
     "kafka-storage.sh": "kafka.tools.StorageTool",
     "kafka-topics.sh": "org.apache.kafka.tools.TopicCommand",
     "kafka-docker-wrapper": "kafka.docker.KafkaDockerWrapper",
