@@ -361,12 +361,7 @@ fn outcome(task: &Task) -> Outcome {
 
 fn ends_of(
     probe: &kraftd_diagnosis::facts::poller::job::PartitionProbe,
-) -> impl Iterator<
-    Item = (
-        (kraftd_core::image::PartitionKey, kraftd_core::types::NodeId),
-        i64,
-    ),
-> {
+) -> impl Iterator<Item = ((kraftd_core::image::PartitionKey, NodeId), i64)> {
     probe.peers.iter().map(|peer| ((probe.key(), *peer), 0))
 }
 

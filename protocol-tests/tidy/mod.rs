@@ -230,7 +230,7 @@ fn system_tests_wait_only_for_words_that_the_product_has() {
         .iter()
         .filter(|(path, _)| path.starts_with("compat/"))
     {
-        if path.ends_with(".rs") || path.ends_with(".py") {
+        if path.ends_with(".rs") {
             found.extend(phrases::check(
                 path,
                 &String::from_utf8_lossy(bytes),

@@ -10,7 +10,7 @@ use regex::Regex;
 use super::code::{Source, regex};
 use super::finding::Finding;
 
-/// The call with its string, in Rust or Python.
+/// The call with its string.
 static MARKED: LazyLock<Regex> = LazyLock::new(|| regex(r#"\bphrase\(\s*"((?:[^"\\]|\\.)*)""#));
 /// A search for three or more words. A command with its flags is no prose.
 static UNMARKED: LazyLock<Regex> = LazyLock::new(|| {

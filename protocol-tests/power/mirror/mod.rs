@@ -7,7 +7,7 @@ use std::path::Path;
 
 use kraftd::inspection::source::follower::{LogFollower, Read};
 use kraftd::inspection::source::past::{self, At};
-use kraftd::runtime::observer::mirror::{Mirror, Original, Progress};
+use kraftd::runtime::observer::mirror::{Mirror, MirrorSource, Progress};
 use kraftd_common::{Failure, FailureKind};
 use kraftd_core::node::RetentionRules;
 use kraftd_core::types::{Now, SplitMix};
@@ -45,7 +45,7 @@ impl Observer {
     /// Polls until the source has nothing new.
     fn catch_up(&mut self) -> Result<&Mirror, Failure> {
         let (source, retention) = (
-            Original::identify(Path::new(SOURCE), Some("cluster"))?,
+            MirrorSource::identify(Path::new(SOURCE), Some("cluster"))?,
             self.retention,
         );
         let open = |until| Mirror::open(source.clone(), Path::new(COPY), until, retention);

@@ -1,4 +1,4 @@
-//! The ACLs that a denial leads to. The runbooks `secured_switch` and `open_switch` add them at
+//! The ACLs that a denial leads to. The system tests of `runbooks::switch` add them at
 //! real brokers.
 
 use std::collections::{BTreeMap, BTreeSet};

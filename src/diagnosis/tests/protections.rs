@@ -1,4 +1,4 @@
-//! The table of the protections. The runbook `secured_switch` fills it with real brokers.
+//! The table of the protections. `runbooks::switch` fills it with real brokers.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

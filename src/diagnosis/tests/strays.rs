@@ -1,4 +1,4 @@
-//! The runbook `strays` lets a real broker make such folders.
+//! The system test `runbooks::strays` lets a real broker make such folders.
 
 use kraftd_common::stray::Stray;
 use kraftd_core::types::PartitionId;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kraftd_common::backoff::Backoff;
 use kraftd_common::directory::Directory;
 use kraftd_common::reason::Reason;
-use kraftd_core::types::{Instant, NodeId};
+use kraftd_core::types::Instant;
 
 use super::job::{Outcome, Pace, Task};
 use super::poll::{BrokerPoll, MeasuringWait, PollContext};

@@ -70,6 +70,8 @@ final class Jobs implements AutoCloseable {
             case "consume" -> consume(args.get(0), args.get(1), Integer.parseInt(args.get(2)));
             case "send" -> Messages.send(copy(common), args, print);
             case "read" -> Messages.read(copy(common), args, print);
+            case "commit" -> Offsets.commit(admin(args.get(0)), args);
+            case "committed" -> print.accept(Offsets.committed(admin(args.get(0)), args));
             case "tool" -> {
                 // The console consumer counts its messages in a static field.
                 hasStaticState |= args.get(0).contains("Console");
