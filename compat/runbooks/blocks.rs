@@ -97,7 +97,7 @@ const IN_OTHER_SUITES: [&str; 10] = [
     "switch.md: 3. Let kraftd lead",
 ];
 
-#[runs::in_long_form]
+#[runs::in_ci]
 fn each_block_of_the_guide_has_a_test() {
     let mut untested = Block::places_except(ALL);
     untested.retain(|place| !IN_OTHER_SUITES.iter().any(|other| place.starts_with(other)));

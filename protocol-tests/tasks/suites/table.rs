@@ -274,7 +274,6 @@ pub(crate) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "runbooks",
-        in_ci: InCi::Nothing,
         for_release: &[estimated(4, 18, ""), estimated(8, 18, "KAFKA=3.9.2")],
         ..COMPAT
     },

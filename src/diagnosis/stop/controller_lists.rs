@@ -39,7 +39,7 @@ fn stops_running_voter(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> bool
 /// The voters at which a broker can look for the next leader.
 fn available_voters(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let quorum = evidence.quorum();
-    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id));
+    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(id));
 
     // Without a majority, there is no leader to find until the stopped voters are back.
     if staying_voters.clone().count() < majority(quorum.voters.len()) {
@@ -92,7 +92,7 @@ fn affected_lists<'a>(
 
         // A removed voter names the leader for as long as it runs, so a broker may depend on it.
         let stops_listed_non_voter =
-            list.has(|to| matches!(to, Destination::NonVoter(id) if nodes.contains(&id)));
+            list.has(|to| matches!(to, Destination::NonVoter(id) if nodes.contains(id)));
         if !list.brokers.is_empty() && (stops_voter || stops_listed_non_voter) {
             affected.push((outlook(&list, &available_voters), list));
         }
@@ -125,7 +125,7 @@ pub(super) fn objection(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> Opt
 
     // In a rolling restart, the list may lead to the voter that was restarted last.
     let quorum = evidence.quorum();
-    let is_awaited = |id: &NodeId| !nodes.contains(&id) && !quorum.is_reliable_voter(*id);
+    let is_awaited = |id: &NodeId| !nodes.contains(id) && !quorum.is_reliable_voter(*id);
     let awaited_voters = Vec::from_iter(quorum.voter_ids().filter(is_awaited));
     if !awaited_voters.is_empty() {
         let names = noun_with_names("voter", &awaited_voters);

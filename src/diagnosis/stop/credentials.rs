@@ -16,7 +16,7 @@ use crate::wording::noun_with_names;
 /// The voters of which one becomes the leader because of the stop. Empty if the leader stays.
 fn next_leaders(evidence: Evidence<'_>, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     let quorum = evidence.quorum();
-    let staying_voters = BTreeSet::from_iter(quorum.voter_ids().filter(|id| !nodes.contains(&id)));
+    let staying_voters = BTreeSet::from_iter(quorum.voter_ids().filter(|id| !nodes.contains(id)));
     let stops_leader = quorum.leader.is_some_and(|id| nodes.contains(&id));
 
     // Without a majority, the election waits until the stopped voters are back.

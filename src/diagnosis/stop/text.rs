@@ -285,7 +285,7 @@ pub(super) fn voter_list_objection(
     let mut brokers = evidence.facts.broker_settings(evidence.image);
     let cuts_off_broker = brokers.any(|(id, settings)| {
         let missing = voter_lists::missing_voters(quorum, settings);
-        !nodes.contains(&id) && missing.iter().any(|voter| !nodes.contains(&voter))
+        !nodes.contains(&id) && missing.iter().any(|voter| !nodes.contains(voter))
     });
     if !cuts_off_broker {
         return None;
@@ -343,7 +343,7 @@ pub(super) fn quorum_objection(
     nodes: &BTreeSet<NodeId>,
     allows_unavoidable: bool,
 ) -> (Option<Objection>, BTreeSet<NodeId>) {
-    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(&id));
+    let staying_voters = quorum.voter_ids().filter(|id| !nodes.contains(id));
     let unready_voters = staying_voters
         .clone()
         .filter(|id| !quorum.is_reliable_voter(*id));

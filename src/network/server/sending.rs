@@ -62,7 +62,7 @@ impl Payload {
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Memory(bytes) => bytes.len(),
-            Self::File(part) => part.len(),
+            Self::File(part) => part.remaining_bytes(),
         }
     }
 }
@@ -163,9 +163,9 @@ async fn write_part(writer: &mut impl Writer, mut part: FilePart) -> io::Result<
         return send_file(socket, file, part.range.clone()).await;
     }
 
-    let mut buffer = vec![0; part.len().min(PIECE_BYTES)];
-    while part.len() > 0 {
-        let piece = &mut buffer[..part.len().min(PIECE_BYTES)];
+    let mut buffer = vec![0; part.remaining_bytes().min(PIECE_BYTES)];
+    while part.remaining_bytes() > 0 {
+        let piece = &mut buffer[..part.remaining_bytes().min(PIECE_BYTES)];
         part.take_into(piece)?;
         writer.write_all(piece).await?;
         writer.flush().await?;

@@ -64,7 +64,7 @@ impl FilePart {
     }
 
     /// The number of bytes that are left.
-    pub fn len(&self) -> usize {
+    pub fn remaining_bytes(&self) -> usize {
         usize::try_from(self.range.end - self.range.start).expect("a part has a few megabytes")
     }
 

@@ -23,7 +23,7 @@ fn with_log() -> Running {
 }
 
 fn content(mut part: FilePart) -> Vec<u8> {
-    let mut bytes = vec![0; part.len()];
+    let mut bytes = vec![0; part.remaining_bytes()];
     part.take_into(&mut bytes).unwrap();
     bytes
 }
