@@ -1,4 +1,4 @@
-//! Twins with model brokers: plays each scenario under kraftd's defaults and under Java's rules,
+//! With model brokers, this plays each scenario under kraftd's defaults and under Java's rules,
 //! and compares what users get. A worse outcome needs a row in `docs/protection-rules.md`. The
 //! invariants in `overrulings.rs` and `overtakings.rs` have no exception.
 //!

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
+use kraftd_core::types::NodeId;
 use kraftd_diagnosis::remedies::{self, Action, Bootstrap};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -88,7 +89,7 @@ fn one_command_serves_all_partitions_or_throttles() {
         done: BTreeSet::new(),
     };
     drill.follow("broker-throttle", "delete-configs");
-    let unregister = [Action::UnregisterBroker(3).into()];
+    let unregister = [Action::UnregisterBroker(NodeId(3)).into()];
     remedies::commands(&unregister, Bootstrap::Variable).for_each(|it| drill.sh(&it));
     for (topic, action) in [("single", "abandon-partition"), ("pair", "elect-unclean")] {
         drill.expect_remedy(topic, 2, action);
@@ -306,7 +307,7 @@ impl Drill {
     fn dead_broker(&mut self) {
         self.cluster.kill(5);
         // `ghost-broker` prints this after an hour.
-        let unregister = [Action::UnregisterBroker(5).into()];
+        let unregister = [Action::UnregisterBroker(NodeId(5)).into()];
         remedies::commands(&unregister, Bootstrap::Variable).for_each(|it| self.sh(&it));
         self.done.insert("unregister-broker".to_owned());
         let remedy = self.expect_remedy("single", 2, "abandon-partition");

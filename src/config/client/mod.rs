@@ -110,8 +110,9 @@ fn read_source(file: Option<&Path>, overrides: &[Override]) -> Result<Source, Cl
     let refuse = |findings| ClientConfigError::Invalid(InvalidConfig(findings));
     let mut source = Source::read(file, overrides).map_err(|finding| refuse(vec![finding]))?;
 
-    // A stray backslash that joins a secret property to a value is always an error here, because a
-    // client also uses configs that a controller ignores.
+    // A backslash at the end of a line appends the next line to its value. If that next line has a
+    // password, the value could leak it. A controller may only warn if it ignores that config, but
+    // a client uses other configs, so here it is always an error.
     let mut findings = std::mem::take(&mut source.joined_secrets);
     for finding in &mut findings {
         finding.severity = Severity::Unsupported;

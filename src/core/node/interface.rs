@@ -158,7 +158,7 @@ impl PeerAnswer {
     }
 }
 
-/// An action that the node asks the runtime, which does all IO, to perform. The shell executes the
+/// An action that the node asks the runtime, which does all IO, to perform. It executes the
 /// effects in order.
 #[derive(Debug)]
 pub enum Effect {

@@ -32,8 +32,8 @@ pub struct Rescue {
 }
 
 impl Rescue {
-    /// Reads the rescue in a record. `None` for other records, and for a field that this release
-    /// cannot read.
+    /// Reads the tagged field that records the election of a more complete replica than Kafka would
+    /// elect. `None` if `record` has no such field, or one that this release cannot read.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         let fields = tagged::read(record, tagged::RESCUE, VERSION)?;

@@ -20,13 +20,13 @@ const BURST_IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 const SEARCH_DELAY_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-struct LargeCommits {
+struct CommitBurst {
     first: Instant,
     last: Instant,
 }
 
 #[derive(Debug, Default)]
-pub struct Activity(ArcSwapOption<LargeCommits>);
+pub struct Activity(ArcSwapOption<CommitBurst>);
 
 impl Activity {
     /// Notes a commit of this many records. Only one thread calls this.
@@ -37,7 +37,7 @@ impl Activity {
 
         let first = self.burst_start(now).unwrap_or(now);
         self.0
-            .store(Some(Arc::new(LargeCommits { first, last: now })));
+            .store(Some(Arc::new(CommitBurst { first, last: now })));
     }
 
     fn burst_start(&self, now: Instant) -> Option<Instant> {

@@ -247,8 +247,9 @@ impl RecentChanges {
     }
 }
 
-/// The cluster-wide changes among `events` that [`RecentChanges`] would list for a topic or a
-/// broker, at any age. The oldest event is first, and `image` is the state after the last one.
+/// The changes of features and cluster-wide configs that affect the topic or broker in `scope`, and
+/// can break its clients. Unlike [`RecentChanges`], this has no age limit. `events` has the oldest
+/// first, and `image` is the state after the last one.
 pub fn inherited_changes<'e>(
     events: &'e [Arc<Event>],
     image: &Image,

@@ -85,7 +85,7 @@ pub(crate) fn list_by_time(times: &[(&QueriedPartition, i64)]) -> m::ListOffsets
 
 /// The offsets in a ListOffsets response, in the order of `batch` and not in the broker's. An
 /// offset is `None` if a search by time has found no message.
-pub(crate) fn listed<'a>(
+pub(crate) fn offsets_in<'a>(
     batch: impl ExactSizeIterator<Item = &'a QueriedPartition>,
     response: &m::ListOffsetsResponse,
 ) -> Vec<Result<Option<Listed>, NoLogEnd>> {

@@ -437,13 +437,13 @@ impl Observer {
         if !node.ended.is_terminated() {
             let _ = process::stop(&node.sender, node.ended).await;
         }
-        await_printing_end(node.printed).await?;
+        wait_for_stdout(node.printed).await?;
         cause
     }
 }
 
 /// Waits for the end of the printing, which has been told to stop.
-async fn await_printing_end(printed: Option<oneshot::Receiver<()>>) -> anyhow::Result<()> {
+async fn wait_for_stdout(printed: Option<oneshot::Receiver<()>>) -> anyhow::Result<()> {
     if let Some(printed) = printed.filter(|printed| !printed.is_terminated())
         && timeout(PRINT_TIMEOUT, printed).await.is_err()
     {

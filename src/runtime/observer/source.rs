@@ -277,7 +277,7 @@ impl Observer {
             if conflict.is_some() {
                 tracing::warn!("{} was deleted; copying the log again", self.dir.display());
             }
-            return super::await_printing_end(printed).await.map(|()| conflict);
+            return super::wait_for_stdout(printed).await.map(|()| conflict);
         };
 
         tracing::warn!("The metadata log of --source was rewritten from offset {offset} on");

@@ -31,7 +31,7 @@ struct CommitProgress {
 
 /// How old the published metadata is.
 #[derive(Clone, Copy, Default)]
-struct Freshness {
+struct MetadataFreshness {
     /// The published metadata has all records that this node knew to be committed at this time.
     complete_at: Instant,
     /// The next high watermark for the metadata to reach, and when this node learned of it.
@@ -44,7 +44,7 @@ pub(in crate::node) struct Vitals {
     leader_contact: Option<LeaderContact>,
     last_election: Option<Election>,
     progress: Option<CommitProgress>,
-    freshness: Freshness,
+    freshness: MetadataFreshness,
     /// Whether this process has received a Vote or BeginQuorumEpoch request.
     has_election_request: bool,
 }

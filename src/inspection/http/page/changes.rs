@@ -232,7 +232,7 @@ pub(super) fn list(page: &Page<'_>) -> Result<Html, Error> {
     Ok(table(page, Size::Full, &filter))
 }
 
-/// Renders the topic or broker that the table is filtered by, and links that filter it by kind.
+/// Renders the table's filters: the selected topic or broker, and a link for each kind of change.
 fn filter_controls(page: &Page<'_>, filter: &Filter) -> Html {
     let events = page.earlier_events().chain(page.undoable_events());
     let events = events.filter(|event| !is_noise(&event.change));

@@ -76,7 +76,7 @@ struct LastAttempt {
 /// Watches the configs and files of one listener.
 #[derive(Debug)]
 pub(super) struct ReloadWatcher {
-    /// The configs at the start.
+    /// The listener's static configs, as the process has read them when it started.
     scope: Scope,
     usage: TlsUsage,
     self_test: Option<SelfTest>,

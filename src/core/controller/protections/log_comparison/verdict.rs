@@ -100,8 +100,9 @@ pub(super) fn has_proof(
     choice: &LogEnd,
     claim: ElectionBasis,
 ) -> Result<bool, Open> {
-    // In an unclean election, even a shorter log can have the newer messages. It never leads, but
-    // the record of the comparison must report their loss, and only the epochs show it.
+    // In an unclean election, a rival with a shorter log can still have newer messages. That rival
+    // is never elected, but kraftd reports the loss of its messages in the metadata log. Only the
+    // leader epochs of both logs show such a loss, so ask for them.
     if claim == ElectionBasis::FirstAvailable && rival.has_records() && choice.has_records() {
         require_details(rival, choice)?;
     }

@@ -59,7 +59,8 @@ impl<'a> Search<'a> {
 
     /// Some ACLs, among which are all that the filter matches.
     fn candidates(&mut self, filter: &Filter<'a>) -> Result<Vec<AclWithId<'a>>, ApiError> {
-        // For a single filter, the pass over all ACLs costs more than any resource.
+        // A lookup by principal first needs one pass over all ACLs. That pays off only if several
+        // filters share it, so a single filter reads its resource's ACLs, however many there are.
         let count_max = match filter.principal() {
             Some(_) if self.filters.len() > 1 => RESOURCE_ACLS_MAX,
             _ => usize::MAX,

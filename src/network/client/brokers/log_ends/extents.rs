@@ -29,7 +29,7 @@ async fn list_offsets(
 ) -> Result<Vec<Result<Listed, NoLogEnd>>, PeerError> {
     let request = wire::list_offsets(batch, edge);
     let response = connection.call(apis::LIST_OFFSETS, &request, &shapes::LIST_OFFSETS_RESPONSE);
-    let listed = wire::listed(batch.iter(), &response.await?).into_iter();
+    let listed = wire::offsets_in(batch.iter(), &response.await?).into_iter();
     Ok(Vec::from_iter(
         listed.map(|found| found?.ok_or(NoLogEnd::Unavailable)),
     ))
@@ -259,7 +259,7 @@ async fn read_retention(
     let request = wire::list_by_time(&times);
     let response = connection.call(apis::LIST_OFFSETS, &request, &shapes::LIST_OFFSETS_RESPONSE);
     let partitions = times.iter().map(|(partition, _)| *partition);
-    let answers = wire::listed(partitions, &response.await?);
+    let answers = wire::offsets_in(partitions, &response.await?);
     for (reading, listed) in expiring.into_iter().zip(answers) {
         let found = listed.ok().flatten().map(|first| first.offset);
         reading.details.first_retained = Some(first_retained(reading.start, found));
