@@ -360,15 +360,13 @@ fn waves_follow_the_replicas_and_end_with_the_leader() {
     let mut cluster = cluster("abcabc");
     cluster.topic("t", &[&[1, 2, 3], &[4, 5, 6], &[1, 5, 3], &[4, 2, 6]]);
     let of = |cluster: &Cluster, max| {
-        format!(
-            "{:?}",
-            restart_waves(&cluster.image, &cluster.facts.quorum, max)
-        )
+        let waves = restart_waves(&cluster.image, &cluster.facts.quorum, max);
+        serde_json::to_string(&waves).unwrap()
     };
-    assert_eq!(of(&cluster, 9), "[[12, 2, 5], [13, 3, 6], [11, 1, 4]]");
-    assert_eq!(of(&cluster, 2), "[[12, 4], [13, 2], [5], [3, 6], [11, 1]]");
+    assert_eq!(of(&cluster, 9), "[[12,2,5],[13,3,6],[11,1,4]]");
+    assert_eq!(of(&cluster, 2), "[[12,4],[13,2],[5],[3,6],[11,1]]");
     cluster.topic("u", &[&[1, 4]]);
-    assert!(!of(&cluster, 9).contains("1, 4"));
+    assert!(!of(&cluster, 9).contains("1,4"));
 }
 
 #[test]
