@@ -478,4 +478,21 @@ mod tests {
         assert_eq!(short_logger_name("kraftd"), "kraftd");
         assert_eq!(short_logger_name("tokio::net"), "tokio");
     }
+
+    #[test]
+    fn renamed_modules_keep_the_names_of_their_loggers() {
+        for (module, logger) in [
+            (
+                "kraftd_core::controller::protections::demotion",
+                "kraftd::controller::safeguards::demotion",
+            ),
+            ("kraftd_storage::recovery", "kraftd::storage::recovery"),
+            ("kraftd_security::transport::bind", "kraftd::net::bind"),
+            ("kraftd_network::server::login", "kraftd::server::login"),
+            ("kraftd::runtime::poller", "kraftd::runtime::meter"),
+            ("kraftd::runtime::process", "kraftd::runtime::shell"),
+        ] {
+            assert_eq!(logger_name(module), logger);
+        }
+    }
 }
