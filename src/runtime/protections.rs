@@ -1,7 +1,7 @@
 //! Each controller tests its access to the brokers, also as a standby, and publishes which
 //! protections it would have as the leader.
 //!
-//! One test of one broker is a [`AccessTest`]. A full access test checks all that the protections
+//! One test of one broker is an [`AccessTest`]. A full access test checks all that the protections
 //! need. A short access test checks only the permissions that the ACLs leave in doubt.
 
 use std::collections::{BTreeMap, BTreeSet};

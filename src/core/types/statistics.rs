@@ -1,4 +1,4 @@
-//! The statistics behind Kafka's histograms and pollers.
+//! The statistics behind Kafka's histograms and meters.
 
 use super::Instant;
 

@@ -83,7 +83,7 @@ impl AccessDoubts {
 
     /// Recomputes from `image` which credentials and ACLs need an access test. `user` must be the
     /// same as in earlier calls. Results about credentials or ACLs that no longer exist are removed
-    /// from `access_tests`, the access tests by broker id. Returns whether the set of needed tests
+    /// from `access_tests`, which has them by broker id. Returns whether the set of needed tests
     /// has changed.
     pub fn update(
         &mut self,
@@ -307,7 +307,7 @@ impl AccessDoubts {
         self.groups.keys().chain(&self.credentials_hash).copied()
     }
 
-    /// What has not passed any of the access tests in `access_tests` yet. An item is the name of a
+    /// What has not passed any of the `access_tests` yet. An item is the name of a
     /// topic for each untested set of ACLs, or `None` for untested credentials.
     pub fn untested_access<'a>(
         &'a self,

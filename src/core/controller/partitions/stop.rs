@@ -15,7 +15,7 @@ pub fn is_true(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
-/// Whether the sick broker in `sick_broker` keeps the partition from accepting writes with
+/// Whether `sick_broker` keeps the partition from accepting writes with
 /// `acks=all`. The broker must have a replica of the partition.
 pub fn blocks_writes(
     sick_broker: &SickBroker,

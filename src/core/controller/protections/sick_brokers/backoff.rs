@@ -16,7 +16,7 @@ pub(super) fn replica_lag_max_ms(view: &View<'_>) -> u64 {
         .map_or(30_000, u64::from)
 }
 
-/// The time until the next access test of a quarantined broker, or the next test of a link, after
+/// The time until the next probation of a quarantined broker, or the next test of a link, after
 /// this number of `failures`.
 pub(super) fn probation_backoff_ms(view: &View<'_>, failures: u32) -> u64 {
     replica_lag_max_ms(view)

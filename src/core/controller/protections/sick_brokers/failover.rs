@@ -211,7 +211,7 @@ impl SickBrokerProtection {
             return IsrDecision::Allow;
         }
 
-        // A quarantined broker that loses all followers of any partition has failed its access test
+        // A quarantined broker that loses all followers of any partition has failed its probation
         // as a leader.
         let is_quarantined = self.quarantines.contains_key(&leader);
         if let Some(quarantine) = self.quarantines.get_mut(&leader) {

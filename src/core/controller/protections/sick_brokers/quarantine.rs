@@ -37,8 +37,8 @@ pub(super) struct Quarantine {
     verdict: Option<BrokerEpochDiagnosis>,
     /// The metadata offset that the broker must apply before it is unfenced or tried as a leader.
     pub required_offset: i64,
-    /// How often the broker has failed an access test as a leader or has fallen sick again. This
-    /// sets the backoff before its next access test.
+    /// How often the broker has failed a probation as a leader or has fallen sick again. This
+    /// sets the backoff before its next probation.
     pub failures: u32,
     next_probation_at: Instant,
     probation: Option<FollowerFetchTest>,
@@ -61,7 +61,7 @@ impl Quarantine {
     }
 
     /// Restarts the quarantine after a new diagnosis, and begins to move the broker's leaders. A
-    /// running access test as a leader counts as failed.
+    /// running probation as a leader counts as failed.
     pub(super) fn on_verdict(&mut self, view: &View<'_>, broker: &Broker, sick_reason: SickReason) {
         self.fail_probation(view);
         *self = Self {
@@ -80,8 +80,8 @@ impl Quarantine {
             .take_if(|verdict| verdict.sick_reason == SickReason::Hung);
     }
 
-    /// Ends the broker's access test as a leader as failed, if one is running, and extends the
-    /// backoff before the next access test.
+    /// Ends the broker's probation as a leader as failed, if one is running, and extends the
+    /// backoff before the next probation.
     pub(super) fn fail_probation(&mut self, view: &View<'_>) {
         let Some(probation) = self.probation.take() else {
             return;
@@ -139,7 +139,7 @@ impl Quarantine {
 
     /// Advances the quarantine at each periodic health check, and returns whether it ends. This
     /// restarts the pass that moves the broker's leaders away. It also evaluates the broker's
-    /// running access test as a leader, or adds the start of one to `records`.
+    /// running probation as a leader, or adds the start of one to `records`.
     pub(super) fn advance_quarantine_and_decide_release(
         &mut self,
         planner: &FailoverPlanner<'_>,
@@ -174,7 +174,7 @@ impl Quarantine {
             return ReleaseDecision::KeepInQuarantine;
         }
 
-        // The broker's access test as a leader starts only if `records` is empty, so no partition
+        // The broker's probation as a leader starts only if `records` is empty, so no partition
         // changes twice.
         if !has_recovered || now < self.next_probation_at || !records.is_empty() {
             return ReleaseDecision::KeepInQuarantine;
@@ -196,7 +196,7 @@ impl Quarantine {
         }
         records.extend(self.start_probation(planner, broker));
 
-        // A broker that shares no partition with another broker could never pass an access test as
+        // A broker that shares no partition with another broker could never pass a probation as
         // a leader, so it is released without one.
         let is_shared = |found: FoundPartition<'_>| {
             let replicas = found.state.replicas();
@@ -270,7 +270,7 @@ fn choose_probation_partition<'a>(
                 .all(|member| planner.is_applying_metadata(*member))
     };
 
-    // The access test is short if the ISR can spare a follower, whose return then shows that the
+    // The probation is short if the ISR can spare a follower, whose return then shows that the
     // leader works. A partition that prefers this broker as its leader need not move again
     // afterwards.
     let drawbacks = |found: &FoundPartition<'_>| {
@@ -295,7 +295,7 @@ fn choose_probation_partition<'a>(
 }
 
 /// Whether log end offset queries show a stalled follower in the partition that the broker leads on
-/// access test.
+/// probation.
 fn has_stalled_follower(planner: &FailoverPlanner<'_>, probation: FollowerFetchTest) -> bool {
     let thresholds = planner.monitor.thresholds;
     let now = planner.view.now.instant;
