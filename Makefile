@@ -110,12 +110,14 @@ golden: needs/$(BUILDING) ## rewrite the expected traces, tables and outputs; re
 	GOLDEN=1 cargo test --lib --test protocol -- manual:: scenario traffic::versions golden::
 
 # No compiler runs beside the system tests. The models only compute, so they get the processor time that
-# the system tests leave while they wait.
+# the system tests leave while they wait. Kafka's own tests run alone: their time limits are fixed,
+# and unlike ours do not grow with the load.
 .PHONY: ci
 ci: needs/$(WITH_KAFKA)+python+openssl+linters+glibc+namespaces+packages $(TASKS) ## the rest of CI: linters, models, and a system test for each promise of the README (T=filter)
 	@$(TASKS) stages $@ '$(if $(T),,lint; all-features; patch-applies); ci-build' 'ci-jars' \
 	  then 'system-tests GROUP=ci; system-tests GROUP=promises' 'tools; model-comparison-short; $(if $(T),,$(CI_MODELS))' \
-	  then '$(if $(T),,system-tests S=kafka-suite GROUP=ci)' '$(if $(T),,system-tests S=prometheus; demo STAY=no)'
+	  then '$(if $(T),,system-tests S=prometheus)' '$(if $(T),,demo STAY=no)' \
+	  then '$(if $(T),,system-tests S=kafka-suite GROUP=ci)'
 
 CI_MODELS := sim-short; sim-seeds SEEDS=100 FROM=$(FRESH_SEED) NICE=19
 LINTS := lint-format lint-clippy lint-slow-tests
