@@ -378,9 +378,7 @@ impl Timeline {
                     BrokerEvent::Registered,
                 );
             }
-            Record::ProducerIds(block) => {
-                self.producer_id_blocks.add(time, NodeId(block.broker_id))
-            }
+            Record::ProducerIds(block) => self.producer_id_blocks.add(time, block),
             Record::UnregisterBroker(unregistration) => {
                 let directories = &mut self
                     .broker_mut(NodeId(unregistration.broker_id))

@@ -552,3 +552,24 @@ fn only_a_lasting_rate_of_producers_is_a_flood() {
     assert!(floods(60, 1) && floods(100, 8));
     assert!(!floods(50, 0) && !floods(20, 1) && !floods(400, 12));
 }
+
+#[test]
+fn blocks_that_a_broker_allocates_after_its_restarts_are_no_flood() {
+    let floods = |blocks_per_process: i64| {
+        let mut cluster = Cluster::new("---");
+        (1..=100).any(|block| {
+            cluster.wait(2);
+            cluster.add(ProducerIdsRecord {
+                broker_id: 2,
+                broker_epoch: block / blocks_per_process,
+                next_producer_id: block * 1_000,
+                ..Default::default()
+            });
+            cluster.checks().contains(&"producer-flood")
+        })
+    };
+
+    assert!(!floods(1));
+    // A flood that makes the broker crash is still reported.
+    assert!(floods(10));
+}
