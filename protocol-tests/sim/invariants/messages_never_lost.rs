@@ -34,6 +34,7 @@ use crate::brokers::replica::{Key, Message, is_unclean_allowed, life_of, min_isr
 pub(crate) const EXCUSED: &str = "excused lost messages soon after an unclean election";
 const EXCUSED_BY_CHANGE: &str = "excused lost messages soon after a reconfiguration";
 const EXCUSED_BY_REQUEST: &str = "excused lost messages of a requested partition";
+const EXCUSED_BY_DISTRUST: &str = "excused a new disk beside a copy that is no longer trusted";
 
 /// The log of a broker for a partition.
 pub(crate) type Logs<'a> = &'a dyn Fn(i32, Key) -> &'a [Message];
@@ -52,6 +53,8 @@ struct Truth {
     blank: BTreeSet<i32>,
     /// All replicas that got a new directory since the last leader, with their previous one.
     renewed: BTreeMap<i32, Option<Uuid>>,
+    /// Replicas that got a new directory since the last leader while the operator trusted them.
+    copies: BTreeSet<i32>,
     /// Brokers whose whole log was an unflushed tail when they crashed.
     unflushed: BTreeSet<i32>,
     /// The ELR may lack replicas that have all messages.
@@ -222,7 +225,7 @@ impl Invariant {
         }
         let last_known = std::mem::replace(&mut truth.last_known, new.last_known_elr().to_vec());
         truth.lacks_elr &= new.isr().len() < min_isr(after, name, new);
-        truth.check_blank_replicas(before, key, [old, new], logs);
+        let excuse = truth.check_blank_replicas(before, key, [old, new], logs);
         let mut scopes = [None, Some((name.to_owned(), key.1))].into_iter();
         let is_configured = is_unclean_allowed(before, name);
         let is_allowed =
@@ -231,7 +234,7 @@ impl Invariant {
         was_doubtful.retain(|id| old.elr().contains(id));
         let still_eligible = was_doubtful.iter().filter(|id| new.elr().contains(id));
         truth.doubtful = still_eligible.copied().collect();
-        let &[only] = new.isr() else { return None };
+        let &[only] = new.isr() else { return excuse };
         if was_doubtful.contains(&only) {
             truth.give_up(only, logs(only, key), new.leader_epoch());
             return Some("doubtful replica elected from the ELR");
@@ -327,14 +330,16 @@ impl Truth {
 
     /// A replica that got a new directory while the partition had no leader does not become the
     /// leader while another one has messages in a registered directory, unless the operator trusts
-    /// it or the topic allowed unclean elections at that time.
+    /// it or the topic allowed unclean elections at that time. The messages on a copied disk count
+    /// only while the operator trusts it: nothing else tells the controller that it is not empty.
+    /// Returns an event to count.
     fn check_blank_replicas(
         &mut self,
         image: &Image,
         key: Key,
         [old, new]: [Partition<'_>; 2],
         logs: Logs<'_>,
-    ) {
+    ) -> Option<&'static str> {
         let is_registered = |it: Partition<'_>, id: i32| {
             let place = image.broker(NodeId(id)).zip(it.directory_of(id));
             place.is_some_and(|(broker, directory)| broker.has_online_dir(directory))
@@ -347,31 +352,43 @@ impl Truth {
                 .is_none_or(|it| *it == old.directory_of(*id));
             has_kept && is_registered(old, *id) && !logs(*id, key).is_empty()
         };
-        let could_erase = old.replicas().iter().any(has_messages);
+        let with_messages = Vec::from_iter(old.replicas().iter().copied().filter(has_messages));
+
         let defaults = image.config(&ConfigResource::all_brokers());
         let trusted = defaults
             .and_then(|it| it.get("kraftd.trusted.disk.brokers"))
             .unwrap_or_default();
-        let is_blank = |id: &&i32| {
-            !is_registered(old, **id)
-                && is_registered(new, **id)
-                && !trusted.contains(&id.to_string())
-        };
-        let topic = image.topic_by_id(key.0).expect("it has a partition");
-        for id in old.replicas().iter().filter(is_blank) {
+        let is_trusted = |id: &i32| trusted.contains(&id.to_string());
+        let is_protected = |id: &i32| !self.copies.contains(id) || is_trusted(id);
+        let could_erase = with_messages.iter().any(is_protected);
+
+        let has_new_directory = |id: &i32| !is_registered(old, *id) && is_registered(new, *id);
+        let renewed = old.replicas().iter().copied().filter(has_new_directory);
+        let (copies, blank): (Vec<_>, Vec<_>) = renewed.partition(is_trusted);
+        self.copies.extend(copies);
+        for id in &blank {
             self.renewed
                 .entry(*id)
                 .or_insert_with(|| old.directory_of(*id));
         }
+
+        let topic = image.topic_by_id(key.0).expect("it has a partition");
+        let mut excuse = None;
         if old.leader() >= 0 {
-            (self.blank, self.renewed) = Default::default();
-        } else if could_erase && !is_unclean_allowed(image, topic.name()) {
-            self.blank.extend(old.replicas().iter().filter(is_blank));
+            (self.blank, self.renewed, self.copies) = Default::default();
+        } else if !blank.is_empty() && !is_unclean_allowed(image, topic.name()) {
+            if could_erase {
+                self.blank.extend(blank);
+            } else if !with_messages.is_empty() {
+                excuse = Some(EXCUSED_BY_DISTRUST);
+            }
         }
+
         invariant!(
             !self.blank.contains(&new.leader()) || self.is_compared(old, new.leader()),
             "a replaced disk leads {key:?}: {old:?} to {new:?}"
         );
+        excuse
     }
 
     /// From `epoch` on only the log of `broker` counts. Returns whether messages are lost.

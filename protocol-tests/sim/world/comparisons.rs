@@ -243,6 +243,30 @@ impl World {
         self.until_answered(first);
         self.wait(1_000);
         self.request_unclean_elections(60_000);
+        self.until_in_sync();
+        self.protect_a_copy([first, second, third]);
+    }
+
+    /// Only a trusted copy has messages, and the last leader returns on an empty disk. Without
+    /// comparisons, nothing but the trust keeps that disk from leading.
+    fn protect_a_copy(&mut self, [first, second, third]: Order) {
+        self.set_default(COMPARE_MS, Some("0"));
+        self.set_default(TRUSTED_DISKS, Some(&self.brokers[second].id.to_string()));
+        self.crash_in_turn(&[third, second, first]);
+        self.brokers[second].copy_disks(&mut self.queries.rng);
+        for at in [first, third] {
+            self.brokers[at].lose_disks(&mut self.queries.rng, &mut self.invariants.messages);
+        }
+
+        for at in [second, third, first] {
+            self.start_in_turn(&[at]);
+            self.wait(1_000);
+        }
+        self.request_unclean_elections(60_000);
+        self.until_in_sync();
+
+        self.set_default(TRUSTED_DISKS, None);
+        self.set_default(COMPARE_MS, None);
     }
 
     pub(super) fn set_default(&mut self, key: &'static str, value: Option<&str>) {
