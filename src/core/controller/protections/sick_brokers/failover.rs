@@ -79,6 +79,7 @@ impl SickBrokerProtection {
             BrokerMonitor::new(settings.session_timeout_ms, BrokerMonitor::SAMPLE_SIZE);
         monitor.may_use_any_listener =
             !settings.static_configs.contains_key(BROKER_CLIENT_LISTENER);
+        monitor.static_min_isr = settings.min_isr();
 
         Self {
             monitor,

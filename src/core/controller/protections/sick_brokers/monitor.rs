@@ -1,6 +1,7 @@
 //! Collects evidence on the health of all brokers: from their heartbeats, from their requests to
 //! change ISRs, and from queries for their log end offsets.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::applied_offset::AppliedOffset;
@@ -8,6 +9,7 @@ use super::commit_progress::CommitProgress;
 use super::partition_progress::ObservedTimeRange;
 use super::sample::MonitoredPartitions;
 use super::thresholds::SicknessThresholds;
+use crate::controller::configs::min_isr::MinIsrDefaults;
 use crate::controller::protections::broker_access::{build_query, queried_partition};
 use crate::image::{Broker, FoundPartition, Image, PartitionKey};
 use crate::records::Endpoint;
@@ -116,6 +118,8 @@ pub struct BrokerMonitor {
     /// Whether a log query may go to any listener with the same security protocol as the default
     /// one. True if `kraftd.broker.client.listener` is not set.
     pub(super) may_use_any_listener: bool,
+    /// The `min.insync.replicas` in the brokers' `server.properties`, if it is known.
+    pub(super) static_min_isr: Option<usize>,
 }
 
 impl BrokerMonitor {
@@ -133,6 +137,7 @@ impl BrokerMonitor {
             brokers: BTreeMap::new(),
             rounds_started: 0,
             may_use_any_listener: false,
+            static_min_isr: None,
         }
     }
 
@@ -501,6 +506,13 @@ impl BrokerMonitor {
             after: sent_at,
             by: now,
         };
+        let static_min_isr = self.static_min_isr;
+        let min_isr_defaults = LazyCell::new(|| MinIsrDefaults::new(image, static_min_isr));
+        let has_min_isr = |found: FoundPartition<'_>| {
+            let min_isr = min_isr_defaults.with_config(found.topic.config());
+            found.state.isr().len() >= min_isr.required_isr_size(found.state)
+        };
+
         for (partition, result) in query.partitions.iter().zip(answer.ends.iter().flatten()) {
             let key = PartitionKey::new(partition.topic_id, partition.index);
             let Some(progress) = self.sample.partitions.get_mut(&key) else {
@@ -512,10 +524,12 @@ impl BrokerMonitor {
 
             match result {
                 Ok(log) if has_log_ends => self.record_log_end(key, broker.id, log.end, read),
-                // The high watermark stands in for the answer of a silent follower.
+                // The high watermark stands in for the answer of a silent follower. But below
+                // `min.insync.replicas`, a leader holds it still however far its followers are.
                 Ok(log) => {
                     if let Some(follower) = progress.follower_at_high_watermark(log.end, read)
                         && self.is_silent(follower, now, round_interval_ms)
+                        && image.find(key).is_some_and(has_min_isr)
                     {
                         self.record_log_end(key, follower, log.end, read);
                     }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use self::cluster::{Cluster, Fault};
 use super::{BrokerMonitor, IsrDecision};
-use crate::controller::tests::{World, partition};
+use crate::controller::tests::{World, dir, partition};
 use crate::keys::{BROKER, SICK_ACTION, SICK_BROKERS, TOPIC};
 use crate::records::{Endpoint, Record, RegisterBrokerRecord};
 use crate::types::log_end::{LogAnswer, LogEnd, QueryFailure, Wanted};
@@ -255,6 +255,49 @@ fn rejection_at_another_listener_keeps_the_login() {
             );
         }
     });
+}
+
+#[test]
+fn high_watermark_shows_no_stall_while_the_isr_is_below_its_minimum() {
+    // Broker 1 leads, and gets writes. Broker 2 is in sync and silent, and broker 3 is not in sync.
+    let has_stall = |topic_min_isr: Option<&str>, static_min_isr| {
+        // With ELR, there would be a cluster default, which overrides the static value.
+        let mut world = World::at_level(21);
+        for id in 1..=3 {
+            world.broker(id, &[dir(id)]);
+        }
+        let partitions = vec![partition(&[1, 2, 3], &[1, 2], 1)];
+        world.topic("t", Uuid::from_u128(0x70), partitions);
+        if let Some(value) = topic_min_isr {
+            world.config(TOPIC, "t", "min.insync.replicas", value);
+        }
+        let mut monitor = BrokerMonitor::new(9_000, 20);
+        monitor.static_min_isr = static_min_isr;
+
+        for second in 1..15 {
+            let now = Instant(second * 1_000);
+            let queries = monitor.start_round(&world.image, now, |broker| broker.endpoints.first());
+            for query in queries.into_iter().filter(|query| query.broker.0 == 1) {
+                let end = match query.wanted {
+                    Wanted::Watermarks(_) => 0,
+                    _ => second.cast_signed(),
+                };
+                let ends = Ok(vec![Ok(LogEnd {
+                    end,
+                    ..LogEnd::default()
+                })]);
+                monitor.on_answer(&world.image, &LogAnswer { query, ends }, now);
+            }
+        }
+
+        let mut partitions = monitor.sample.partitions.values();
+        partitions.any(|progress| progress.stalls().next().is_some())
+    };
+
+    assert!(has_stall(None, None));
+    assert!(has_stall(Some("2"), Some(3)));
+    assert!(!has_stall(Some("3"), None));
+    assert!(!has_stall(None, Some(3)));
 }
 
 #[test]
