@@ -72,6 +72,13 @@ pub(crate) fn of_broker(id: i32) -> ConfigResource {
     }
 }
 
+/// What a leader responds to a follower's fetch.
+pub(crate) enum Response {
+    Error,
+    DivergesAt(usize),
+    Messages,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Replica {
     /// From offset 0 on, with the messages that are deleted.
@@ -197,17 +204,26 @@ impl Replica {
 
     /// Serves a fetch, and lets the follower truncate or append.
     pub(crate) fn serve(&mut self, fetch: &Fetch, follower: &mut Self) {
+        match self.respond(fetch, &follower.log) {
+            Response::Error => {}
+            Response::DivergesAt(end) => follower.truncate(end),
+            Response::Messages => follower.copy(self),
+        }
+    }
+
+    /// The leader's part of a fetch from a follower with this `log`.
+    pub(crate) fn respond(&mut self, fetch: &Fetch, log: &[Message]) -> Response {
         let Role::Leader(leader) = &mut self.role else {
-            return;
+            return Response::Error;
         };
         let is_valid = leader.epoch == fetch.leader_epoch && !leader.is_recovering;
         if !is_valid || !leader.replicas.contains(&fetch.broker) {
-            return;
+            return Response::Error;
         }
-        let end = follower.log.len();
-        if !self.log.starts_with(&follower.log) {
-            let shared = self.log.iter().zip(&follower.log);
-            return follower.truncate(shared.take_while(|(one, other)| one == other).count());
+        let end = log.len();
+        if !self.log.starts_with(log) {
+            let shared = self.log.iter().zip(log);
+            return Response::DivergesAt(shared.take_while(|(one, other)| one == other).count());
         }
         let progress = Progress {
             end,
@@ -219,7 +235,7 @@ impl Replica {
         if is_caught_up && fetch.is_eligible && !leader.isr.contains(&fetch.broker) {
             leader.propose([&leader.isr[..], &[fetch.broker]].concat());
         }
-        follower.copy(self);
+        Response::Messages
     }
 
     /// Truncates to what it shares with the leader, and appends the rest.

@@ -129,8 +129,16 @@ impl World {
         let own = follower.replicas.get_mut(&key).expect("a replica");
         let is_known = matches!(&source.role, Role::Leader(it) if it.epoch == epoch);
         let health = &mut follower.health;
-        health.has_hung_fetcher |=
-            !health.can_append() && !is_cut && is_known && own.log != source.log;
+        let begins_to_hang = !health.has_hung_fetcher
+            && !health.can_append()
+            && !is_cut
+            && is_known
+            && own.log != source.log;
+        if begins_to_hang {
+            // A fetcher hangs when it writes the response, so the leader has seen its offset.
+            source.respond(&fetch, &own.log);
+            health.has_hung_fetcher = true;
+        }
         if is_cut || health.has_hung_fetcher || !is_known {
             let pair = (follower.id, leader.id);
             self.invariants.listed.fetch_failed(pair, is_cut, self.now);
