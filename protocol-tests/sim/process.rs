@@ -80,6 +80,8 @@ pub(crate) struct Process {
     /// It has taken events from its queue without settling.
     pub is_gathering: bool,
     pub stopping: bool,
+    /// It has got SIGTERM, and may still wait for its brokers.
+    pub is_terminating: bool,
     /// The disk has reported a failure that is final.
     pub has_failed: bool,
     pub surveys: surveys_valid::Invariant,
@@ -136,6 +138,7 @@ impl Process {
             replayed_end: Offset::ZERO,
             is_gathering: false,
             stopping: false,
+            is_terminating: false,
             has_failed: false,
             surveys: surveys_valid::Invariant::new(start.recovery.unwrap_or_default()),
             clock: start.clock,

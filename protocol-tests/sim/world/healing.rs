@@ -135,7 +135,11 @@ impl World {
         let cold_waits = |world: &Self| {
             [EXCUSED_BY_COLD, late_hosts::EXCUSED].map(|event| world.counts.get(event).copied())
         };
+        let has_stuck_requests = self.ailments.has_stuck_requests;
         while self.now < deadline && !is_done(self) {
+            // Each stuck request crashes a broker, so a few in a row would use up all the time.
+            self.ailments.has_stuck_requests &= deadline - self.now > HEALING_MS / 2;
+
             let before = cold_waits(self);
             self.wait(50);
             // A replica without the epochs of its log never completes its answer, so an election
@@ -146,6 +150,8 @@ impl World {
                 self.count("excused a late election after the start of a broker");
             }
         }
+        self.ailments.has_stuck_requests = has_stuck_requests;
+
         liveness::in_time(what, is_done(self), || {
             let image = self.invariants.images.newest();
             let brokers = image.brokers().values();

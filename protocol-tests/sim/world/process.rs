@@ -215,11 +215,22 @@ impl World {
 
     /// The node works on for a while, so the invariants keep watching its decisions.
     pub(super) fn terminate(&mut self, at: usize) {
-        let host = &self.hosts[at];
-        if host.is_up() && host.paused.is_none() {
-            self.at(TERMINATION_MS, Event::StopLate(at, host.lives));
-            self.input(at, node::Event::Terminate);
-        }
+        let host = &mut self.hosts[at];
+        let Some(process) = host.process.as_mut().filter(|_| host.paused.is_none()) else {
+            return;
+        };
+        process.is_terminating = true;
+        let life = host.lives;
+        self.at(TERMINATION_MS, Event::StopLate(at, life));
+        self.input(at, node::Event::Terminate);
+    }
+
+    /// A node can stop many seconds after its SIGTERM, and that stop is still one of the faults.
+    pub(super) fn await_terminations(&mut self) {
+        self.run_until(self.now + TERMINATION_MS, |world| {
+            let mut processes = world.hosts.iter().flat_map(|host| &host.process);
+            !processes.any(|process| process.is_terminating)
+        });
     }
 
     pub(super) fn stop_late(&mut self, at: usize, life: u64) {

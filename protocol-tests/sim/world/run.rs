@@ -33,6 +33,7 @@ impl World {
             }
         }
         self.end_faults();
+        self.await_terminations();
         self.help_if_needed();
         self.until_progress("after the faults", 20);
         self.until_recovered();
