@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use kafka_protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
+use kraftd_core::controller::Request;
 use kraftd_core::types::ids::{DIR_MIGRATING, DIR_UNASSIGNED, is_reserved};
 use kraftd_core::types::{ErrorCode as Code, Uuid};
 
@@ -16,6 +17,8 @@ use super::model::{self, Found, Key, State};
 use super::partitions_changed::{Due, Election, Plan, Wish};
 use super::second_processes::{REFUSED, must_refuse};
 use super::{Decision, Soft};
+
+const EXCUSED: &str = "excused a held report during a registration in several steps";
 
 impl Found<'_> {
     fn is_guarded_from(&self, id: i32) -> bool {
@@ -124,6 +127,16 @@ fn is_surely_absent(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
     soft.contacts.get(&key).is_none_or(is_old) || (!broker.fenced && !is_heard)
 }
 
+/// Whether a registration with this id has begun, and has no response yet. The controller may have
+/// rejected it as a duplicate in a later step, which counts as a sign of a crash. Only the response
+/// shows that rejection, and it waits for a commit.
+fn is_registering(soft: &Soft, id: i32) -> bool {
+    soft.works.values().any(|(_, work)| match work {
+        Request::BrokerRegistration(request) => request.broker_id.0 == id,
+        _ => false,
+    })
+}
+
 fn codes_of(reply: &AssignReplicasToDirsResponse) -> Vec<i16> {
     let topics = reply.directories.iter().flat_map(|it| &it.topics);
     let partitions = topics.flat_map(|it| &it.partitions);
@@ -182,12 +195,19 @@ pub(super) fn holds(
                 it.expect(due, code, request);
                 continue;
             }
-            Some(found) if found.old.replicas.contains(&id) => (found.must_hold(id, directory)
-                || found.is_early(id, directory, surely_absent)
-                || (code == refusal
-                    && (found.may_hold(id, directory)
-                        || found.may_be_early(id, directory, absent))))
-            .then_some((Code::LeaderNotAvailable, "replica on a new disk held back")),
+            Some(found) if found.old.replicas.contains(&id) => {
+                let must_wait =
+                    found.must_hold(id, directory) || found.is_early(id, directory, surely_absent);
+                let may_wait =
+                    found.may_hold(id, directory) || found.may_be_early(id, directory, absent);
+                let is_excused = found.may_be_early(id, directory, |id| is_registering(soft, id));
+
+                if must_wait || (code == refusal && may_wait) {
+                    Some((Code::LeaderNotAvailable, "replica on a new disk held back"))
+                } else {
+                    (code == refusal && is_excused).then_some((Code::LeaderNotAvailable, EXCUSED))
+                }
+            }
             Some(_) => Some((Code::NotLeaderOrFollower, "directory of no replica")),
         };
         let is_new = |it: &Found<'_>| it.old.directory(id) != Some(directory);
