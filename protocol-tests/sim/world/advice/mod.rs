@@ -128,7 +128,11 @@ impl World {
         planned: &Image,
         (version, request): (i16, Request),
     ) {
-        let needed = advice_followed::needed_brokers(&request, planned);
+        // An earlier request of the same action can have given a partition other replicas.
+        let mut needed = advice_followed::needed_brokers(&request, planned);
+        let newest = self.invariants.images.newest();
+        needed.extend(advice_followed::needed_brokers(&request, newest));
+
         let Some(answer) = self.send_and_wait((version, request)) else {
             return;
         };
