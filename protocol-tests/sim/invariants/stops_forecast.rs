@@ -2,7 +2,8 @@
 //! and each pair: the controller then fences them on a copy. A yes leaves each partition with an
 //! online replica on them with its leader and its writes, without an unclean election. For a single
 //! broker, every leader and ISR is the one of the forecast, and it lists no other harm. An
-//! unclean election may wait instead: the forecast names Java's choice.
+//! unclean election may wait instead: the forecast names Java's choice. With unclean elections, so
+//! may any election in a partition that has no leader already.
 //!
 //! A partition whose ISR a replica has yet to leave is checked only for a wrong yes: the order
 //! decides who stays. The questions have no voters and no silent brokers.
@@ -19,26 +20,28 @@ use crate::brokers::FIRST;
 use crate::brokers::replica::{is_unclean_allowed, min_isr};
 use crate::clients::admin;
 
-/// Returns the number of answers that are yes, and of the others.
-pub(crate) fn holds(image: &Image, settings: &Settings, brokers: usize) -> [u64; 2] {
+const EXCUSED: &str = "excused a forecast of an election that waits in an offline partition";
+
+/// Returns the events to count.
+pub(crate) fn holds(image: &Image, settings: &Settings, brokers: usize) -> Vec<&'static str> {
     let ids = (FIRST..).take(brokers).map(NodeId);
     let unfenced = ids.filter_map(|id| image.broker(id).filter(|it| !it.fenced));
     let (active, leaving): (Vec<_>, Vec<_>) = unfenced.partition(|it| it.is_active());
     let leaving = Vec::from_iter(leaving.iter().map(|it| it.id.0));
     let before = fenced(image, settings, &leaving);
-    let mut answers = [0, 0];
+    let mut events = Vec::new();
     for (at, one) in active.iter().enumerate() {
         for other in &active[at..] {
             let mut ids = vec![one.id.0, other.id.0];
             ids.dedup();
-            let is_yes = check(image, &ids, [&before, &fenced(&before, settings, &ids)]);
-            answers[usize::from(!is_yes)] += 1;
+            let after = fenced(&before, settings, &ids);
+            check(image, &ids, [&before, &after], &mut events);
         }
     }
-    answers
+    events
 }
 
-fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
+fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2], events: &mut Vec<&'static str>) {
     let node_ids = Vec::from_iter(ids.iter().copied().map(NodeId));
     let question = Question {
         nodes: Nodes::Ids(&node_ids),
@@ -86,14 +89,18 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
         let is_settled = known == old && old.isr().iter().all(|id| image.may_lead(old, *id));
         let is_exact = is_settled && matches!(ids, [id] if old.isr().contains(id));
         let is_unclean = |id| !old.isr().contains(&id) && !old.elr().contains(&id);
-        let choice = forecast["leader"].as_i64();
-        let waits = new.leader() < 0
+        let choice = forecast["leader"].as_i64().map(|id| id as i32);
+        let may_wait = new.leader() < 0
             && is_unclean_allowed(image, topic.name())
-            && choice.is_some_and(|id| is_unclean(id as i32) && image.may_lead(new, id as i32));
-        invariant!(
-            !is_exact || waits || forecast == state(new),
-            "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
-        );
+            && choice.is_some_and(|id| image.may_lead(new, id));
+        let waits_as_unclean = may_wait && choice.is_some_and(is_unclean);
+        if is_exact && !waits_as_unclean && forecast != state(new) {
+            invariant!(
+                may_wait && old.leader() < 0,
+                "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
+            );
+            events.push(EXCUSED);
+        }
         let is_listed = ["losesData", "goesOffline", "stopsWrites"]
             .iter()
             .any(|key| {
@@ -106,7 +113,12 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2]) -> bool {
             "the stop of {ids:?} changes {old:?} to {new:?}: {document}"
         );
     }
-    is_yes
+
+    events.push(if is_yes {
+        "can-stop says yes"
+    } else {
+        "can-stop says no"
+    });
 }
 
 /// The image after the controller has fenced these brokers, one after the other.

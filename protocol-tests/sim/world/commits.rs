@@ -70,10 +70,8 @@ impl World {
                 *self.counts.entry(event).or_default() += 1;
             }
             if matches!(record, Record::BrokerRegistrationChange(_)) && guard.is_on() {
-                let answers = stops_forecast::holds(after, &self.settings, self.brokers.len());
-                let events = ["can-stop says yes", "can-stop says no"].into_iter();
-                for (event, count) in events.zip(answers).filter(|it| it.1 > 0) {
-                    *self.counts.entry(event).or_default() += count;
+                for event in stops_forecast::holds(after, &self.settings, self.brokers.len()) {
+                    *self.counts.entry(event).or_default() += 1;
                 }
             }
         });
