@@ -319,7 +319,7 @@ lint-slow-tests:
 all-features: needs/$(BUILDING)+linters+packages
 	cargo clippy --keep-going --locked --all-features --bin kraftd --example fuzz --test kerberos -- -D warnings
 patch-applies:
-	patch --dry-run --quiet --force -p1 -i protocol-tests/sim/planted.patch
+	patch --dry-run --quiet --force --fuzz=0 -p1 -i protocol-tests/sim/planted.patch
 
 # Programs that other targets need.
 

@@ -37,7 +37,7 @@ pub(crate) fn search(named: &[&str]) -> Outcome {
     }
     build()?;
     let (table, mut missed) = (fs::read_to_string(TABLE)?, Vec::new());
-    let mut sound_runs = BTreeSet::new();
+    let (mut checked_runs, mut false_alarms) = (BTreeSet::new(), String::new());
     for bug in bugs {
         if ELECTION_BUGS.contains(&bug) && differences(bug)? == differences(NO_BUG)? {
             missed.push(format!("{bug} (by the rehearsal)"));
@@ -52,16 +52,22 @@ pub(crate) fn search(named: &[&str]) -> Outcome {
             missed.push(bug.to_string());
             continue;
         };
-        if sound_runs.insert(run.clone())
+        if checked_runs.insert(run.clone())
             && let Some(found) = failure(NO_BUG, &run)?
         {
-            return Err(format!("`{run}` also fails without a bug: {found}").into());
+            false_alarms += &format!("`{run}` also fails without a bug: {found}\n");
         }
         println!("bug {bug}: {found}");
     }
-    match missed.is_empty() {
-        true => Ok(()),
-        false => Err(format!("These bugs are not found: {}", missed.join(" ")).into()),
+
+    let mut problems = false_alarms;
+    if !missed.is_empty() {
+        problems += &format!("These bugs are not found: {}", missed.join(" "));
+    }
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(problems.into())
     }
 }
 
@@ -80,7 +86,9 @@ fn numbers_after(start: &str, text: &str) -> Vec<u32> {
 fn build() -> Outcome {
     copy_tree(Path::new("."), Path::new(TREE))?;
     output(
-        command("patch --quiet -p1 -i").arg(PATCH).current_dir(TREE),
+        command("patch --quiet --fuzz=0 -p1 -i")
+            .arg(PATCH)
+            .current_dir(TREE),
         &[0],
     )?;
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "..".into());
