@@ -3,7 +3,7 @@
 //! online replica on them with its leader and its writes, without an unclean election. For a single
 //! broker, every leader and ISR is the one of the forecast, and it lists no other harm. An
 //! unclean election may wait instead: the forecast names Java's choice. With unclean elections, so
-//! may any election in a partition that has no leader already.
+//! may any election in a partition that has no leader already, if another replica can lead.
 //!
 //! A partition whose ISR a replica has yet to leave is checked only for a wrong yes: the order
 //! decides who stays. The questions have no voters and no silent brokers.
@@ -95,8 +95,9 @@ fn check(image: &Image, ids: &[i32], [before, after]: [&Image; 2], events: &mut 
             && choice.is_some_and(|id| image.may_lead(new, id));
         let waits_as_unclean = may_wait && choice.is_some_and(is_unclean);
         if is_exact && !waits_as_unclean && forecast != state(new) {
+            let is_rival = |id: &i32| Some(*id) != choice && image.may_lead(new, *id);
             invariant!(
-                may_wait && old.leader() < 0,
+                may_wait && old.leader() < 0 && new.replicas().iter().any(is_rival),
                 "the stop of {ids:?} changes {old:?} to {new:?}, and not to {forecast}"
             );
             events.push(EXCUSED);

@@ -127,12 +127,17 @@ fn is_surely_absent(it: &Decision<'_>, soft: &Soft, id: i32) -> bool {
     soft.contacts.get(&key).is_none_or(is_old) || (!broker.fenced && !is_heard)
 }
 
-/// Whether a registration with this id has begun, and has no response yet. The controller may have
-/// rejected it as a duplicate in a later step, which counts as a sign of a crash. Only the response
-/// shows that rejection, and it waits for a commit.
-fn is_registering(soft: &Soft, id: i32) -> bool {
+/// Whether another process has begun to register with this id, and has no response yet. The
+/// controller may have rejected it as a duplicate in a later step, which counts as a sign of a
+/// crash. Only the response shows that rejection, and it waits for a commit.
+fn is_registering(decision: &Decision<'_>, soft: &Soft, id: i32) -> bool {
+    let Some(registered) = model::broker(decision.before, id) else {
+        return false;
+    };
     soft.works.values().any(|(_, work)| match work {
-        Request::BrokerRegistration(request) => request.broker_id.0 == id,
+        Request::BrokerRegistration(request) => {
+            request.broker_id.0 == id && request.incarnation_id != registered.incarnation
+        }
         _ => false,
     })
 }
@@ -200,7 +205,8 @@ pub(super) fn holds(
                     found.must_hold(id, directory) || found.is_early(id, directory, surely_absent);
                 let may_wait =
                     found.may_hold(id, directory) || found.may_be_early(id, directory, absent);
-                let is_excused = found.may_be_early(id, directory, |id| is_registering(soft, id));
+                let is_excused =
+                    found.may_be_early(id, directory, |id| is_registering(it, soft, id));
 
                 if must_wait || (code == refusal && may_wait) {
                     Some((Code::LeaderNotAvailable, "replica on a new disk held back"))
