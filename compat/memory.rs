@@ -43,7 +43,6 @@ fn beat(cluster: &Cluster, id: i32, want_fence: bool) {
         .with_current_metadata_offset(1 << 60)
         .with_want_fence(want_fence);
     let mut stream = connect(cluster.port(CONTROLLER), None).expect("it listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     until("an accepted heartbeat", TIMEOUT, || {
         let response = call(&mut stream, 1, &request).expect("a response");
         response.error_code == 0 && response.is_fenced == want_fence

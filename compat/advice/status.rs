@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::cluster::builder;
 use crate::harness::{
-    Cluster, Kind, SCRIPTS, call, connect, finding, free_port, is_full, kraftd, mentions, phrase,
-    run, until_finding, until_ok, until_status,
+    Cluster, Kind, SCRIPTS, call, connect_for_poll, finding, free_port, is_full, kraftd, mentions,
+    phrase, run, until_finding, until_ok, until_status,
 };
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -260,6 +260,6 @@ fn write(port: u16, topic: &'static str, index: i32) -> std::io::Result<i16> {
         .with_acks(-1)
         .with_timeout_ms(2_000)
         .with_topic_data(vec![data]);
-    let response = call(&mut connect(port, None)?, 9, &request)?;
+    let response = call(&mut connect_for_poll(port, None)?, 9, &request)?;
     Ok(response.responses[0].partition_responses[0].error_code)
 }

@@ -21,14 +21,12 @@ const BROKER_LINES: [&str; 6] = [
     "replica.fetch.backoff.ms=200",
 ];
 
-/// A connection that outlasts a busy server.
+/// A connection to a node that must respond.
 pub(super) struct Peer(TcpStream);
 
 impl Peer {
     pub(super) fn at(port: u16) -> Self {
-        let stream = connect(port, None).expect("the node listens");
-        stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
-        Self(stream)
+        Self(connect(port, None).expect("the node listens"))
     }
 
     #[track_caller]

@@ -14,7 +14,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kraftd_core::keys::GROUP;
 
-use crate::harness::{Cluster, Kind, Login, call, connect, describe_quorum, now, until};
+use crate::harness::{Cluster, Kind, Login, call, connect_for_poll, describe_quorum, now, until};
 
 /// Each write sets this key of a new group, which costs the brokers little.
 pub(super) const KEY: &str = "consumer.session.timeout.ms";
@@ -171,7 +171,7 @@ impl Target {
 }
 
 fn open(port: u16, login: Option<&Login>) -> Option<TcpStream> {
-    let stream = connect(port, login).ok()?;
+    let stream = connect_for_poll(port, login).ok()?;
     stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).ok()?;
     Some(stream)
 }

@@ -85,10 +85,8 @@ impl Scenario {
     ) -> T {
         let mut accepted = None;
         until(&format!("success of API {}", R::KEY), TIMEOUT, || {
-            let response = connect(self.cluster.port(self.leader), None).and_then(|mut stream| {
-                stream.set_read_timeout(Some(TIMEOUT))?;
-                call(&mut stream, version, request)
-            });
+            let stream = connect(self.cluster.port(self.leader), None);
+            let response = stream.and_then(|mut stream| call(&mut stream, version, request));
             accepted = response.ok().and_then(&accept);
             if accepted.is_none() {
                 self.leader = self.cluster.leader();

@@ -18,8 +18,10 @@ use kafka_protocol::records::{
 use kraftd_core::types::features::supported_features;
 use uuid::Uuid;
 
-use crate::harness::{CLUSTER_ID, call};
+use super::stage;
+use crate::harness::{CLUSTER_ID, call, until_ok};
 
+/// A host may be down or cut off, so a caller asks again.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 
@@ -48,8 +50,13 @@ pub(super) fn create(controller: &str, name: &'static str, broker: i32) -> bool 
 }
 
 pub(super) fn knows(broker: &str, name: &'static str) -> bool {
-    let answer = send(broker, 9, &MetadataRequest::default().with_topics(None));
-    let mut topics = answer.into_iter().flat_map(|answer| answer.topics);
+    // A missing response must not count as a missing topic.
+    let request = MetadataRequest::default().with_topics(None);
+    let response = until_ok(stage::TIMEOUT, || {
+        send(broker, 9, &request).ok_or("the broker's metadata")
+    });
+
+    let mut topics = response.topics.into_iter();
     topics.any(|topic| topic.name == Some(TopicName(name.into())))
 }
 

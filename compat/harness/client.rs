@@ -1,4 +1,4 @@
-//! Asks one controller about the quorum; cheap enough for polling.
+//! Requests to one node without a JVM, which are cheap enough for polling.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -20,8 +20,10 @@ use super::kind::CLUSTER_ID;
 use super::ports::free_port;
 use super::wait::until;
 
-/// Long enough for a local response on a busy machine. A paused process times out.
-const TIMEOUT: Duration = Duration::from_millis(800);
+/// Only a node that hangs takes this long, even on a busy machine.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
+/// A paused node must not hold up a poll. A busy one can miss this limit, too.
+const POLL_TIMEOUT: Duration = Duration::from_millis(800);
 const HTTP_TIMEOUT: Duration = Duration::from_secs(60);
 const VERSION: i16 = 1;
 /// The endpoint type in DescribeCluster.
@@ -48,7 +50,7 @@ pub(crate) struct Login {
 
 /// The view of the node on this port; `None` if it does not respond or is not the leader.
 pub(crate) fn describe_quorum(port: u16, login: Option<&Login>) -> Option<View> {
-    describe_quorum_on(&mut connect(port, login).ok()?)
+    describe_quorum_on(&mut connect_for_poll(port, login).ok()?)
 }
 
 pub(crate) fn describe_quorum_on(stream: &mut TcpStream) -> Option<View> {
@@ -84,17 +86,31 @@ pub(super) fn until_serves_tools(port: u16, count: usize) {
         "a leader and registrations",
         Duration::from_secs(90),
         || {
-            let answer = connect(port, None).and_then(|mut stream| call(&mut stream, 1, &request));
+            let stream = connect_for_poll(port, None);
+            let answer = stream.and_then(|mut stream| call(&mut stream, 1, &request));
             answer.is_ok_and(|it| it.controller_id.0 >= 0 && it.brokers.len() >= count)
         },
     );
 }
 
-/// Connects, and logs in if the listener requires it.
+/// Connects to a node that must respond, and logs in if the listener requires it.
 pub(crate) fn connect(port: u16, login: Option<&Login>) -> io::Result<TcpStream> {
+    connect_with_timeout(port, login, RESPONSE_TIMEOUT)
+}
+
+/// The same for a node that may be paused. The caller must ask again if no response comes.
+pub(crate) fn connect_for_poll(port: u16, login: Option<&Login>) -> io::Result<TcpStream> {
+    connect_with_timeout(port, login, POLL_TIMEOUT)
+}
+
+fn connect_with_timeout(
+    port: u16,
+    login: Option<&Login>,
+    timeout: Duration,
+) -> io::Result<TcpStream> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
+    let mut stream = TcpStream::connect_timeout(&address, timeout)?;
+    stream.set_read_timeout(Some(timeout))?;
     if let Some(login) = login {
         let mechanism = StrBytes::from_static_str("PLAIN");
         let handshake = SaslHandshakeRequest::default().with_mechanism(mechanism);

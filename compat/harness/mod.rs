@@ -24,8 +24,8 @@ mod tokens;
 mod wait;
 
 pub(crate) use client::{
-    Login, View, call, connect, describe_quorum, describe_quorum_on, http_get, read_frame,
-    registration,
+    Login, View, call, connect, connect_for_poll, describe_quorum, describe_quorum_on, http_get,
+    read_frame, registration,
 };
 pub(crate) use cluster::{
     BROKER, Builder, CONTROLLER, Cluster, JAVA_STARTED, Roles, Row, SMALL_LOG, SOLE_BROKER, Voters,

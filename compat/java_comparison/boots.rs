@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::steps::Step::{Count, Create, CutTail, Start, WriteTo};
 use super::terms::{ALL, NEWEST, TIMEOUT, TWINS};
 use super::twin::Twin;
-use crate::harness::{Kind, OLDEST, Release, call, connect, kraftd, now, run, until};
+use crate::harness::{Kind, OLDEST, Release, call, connect_for_poll, kraftd, now, run, until};
 
 const BOOT_GAP: Duration = Duration::from_secs(20);
 
@@ -196,7 +196,7 @@ fn takes_write(port: u16, topic: &'static str) -> bool {
         .with_timeout_ms(1_000)
         .with_topic_data(vec![topic]);
 
-    let Ok(mut stream) = connect(port, None) else {
+    let Ok(mut stream) = connect_for_poll(port, None) else {
         return false;
     };
     call(&mut stream, 9, &request)

@@ -13,8 +13,8 @@ use rustix::fs::Mode;
 use super::job::Job;
 use super::terms::{ALL, Fate, NEWEST, Outcome, SESSION, TIMEOUT};
 use crate::harness::{
-    Builder, Cluster, Driver, Kind, Release, Server, Voters, call, connect, extends_cluster, now,
-    until,
+    Builder, Cluster, Driver, Kind, Release, Server, Voters, call, connect_for_poll,
+    extends_cluster, now, until,
 };
 
 const BROKER_LINES: [&str; 2] = [
@@ -150,10 +150,14 @@ impl Twin {
     pub(super) fn views(&mut self) -> Option<Vec<MetadataResponse>> {
         let request = MetadataRequest::default().with_topics(None);
         self.fail_if_broker_ended();
-        let views = self
-            .running()
-            .into_iter()
-            .map(|id| call(&mut connect(self.port(id), None).ok()?, 12, &request).ok());
+        let views = self.running().into_iter().map(|id| {
+            call(
+                &mut connect_for_poll(self.port(id), None).ok()?,
+                12,
+                &request,
+            )
+            .ok()
+        });
         views.collect()
     }
 

@@ -28,7 +28,6 @@ fn fill_disk(cluster: &mut Watched, topic: &str, replicas: &str, percent: u64) {
 /// The first and the next offset of partition 0 of [`ORDERS`].
 fn offsets(cluster: &Watched) -> [i64; 2] {
     let mut stream = connect(cluster.port(VICTIM), None).expect("it listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     [-2, -1].map(|time| {
         let topic = ListOffsetsTopic::default()
             .with_name(TopicName(ORDERS.into()))

@@ -163,7 +163,6 @@ pub(super) fn least_delay(cluster: &mut Watched) -> String {
 /// Takes producer ids at a broker, as each new producer does, until `is_over` accepts their count.
 pub(super) fn start_producers(port: u16, pause: Duration, is_over: impl Fn(usize) -> bool) {
     let mut stream = connect(port, None).expect("it listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     let request = InitProducerIdRequest::default().with_transactional_id(None);
     let mut count = 0;
     while !is_over(count) {
@@ -203,7 +202,6 @@ pub(super) fn cost_of_sizes(cluster: &mut Watched) -> String {
     const ROUNDS: u32 = 200;
     cluster.create("many", &["101"; 2_000].join(";"), &[]);
     let mut stream = connect(cluster.port(VICTIM), None).expect("it listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     let mut replicas = |with_sizes: bool| {
         let request = DescribeLogDirsRequest::default().with_topics((!with_sizes).then(Vec::new));
         let response = call(&mut stream, 4, &request).expect("a response");

@@ -12,8 +12,8 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 use kraftd_core::image::configs::BROKER;
 
 use crate::harness::{
-    Builder, Kind, OLDEST, Voters, call, connect, free_port, hold, is_full, kraftd, now, phrase,
-    run, until,
+    Builder, Kind, OLDEST, Voters, call, connect_for_poll, free_port, hold, is_full, kraftd, now,
+    phrase, run, until,
 };
 
 const OWN: i32 = 1;
@@ -34,7 +34,7 @@ fn write(port: u16, results: &Sender<Option<(Instant, u16)>>) {
             .with_resource_type(BROKER)
             .with_configs(vec![config]);
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
-        stream = stream.or_else(|| connect(port, None).ok());
+        stream = stream.or_else(|| connect_for_poll(port, None).ok());
         let response = stream.as_mut().and_then(|it| call(it, 1, &request).ok());
         stream = stream.filter(|_| response.is_some());
         let is_done = response.is_some_and(|it| it.responses.iter().any(|it| it.error_code == 0));

@@ -10,11 +10,11 @@ use kraftd_harness::mock_broker::CUT_EVERY;
 
 use super::client::{TIMEOUT, query, until_led};
 use super::metrics::{ACTIVE, OFFLINE, metric, number, until_metric};
-use super::mock::{Mock, connect_patiently};
+use super::mock::Mock;
 use super::pair::{self, A, B, present, produce};
 use crate::brokers::segments;
 use crate::harness::{
-    Builder, CONTROLLER, Kind, Row, Server, call, free_port, now, release, until,
+    Builder, CONTROLLER, Kind, Row, Server, call, connect, free_port, now, release, until,
 };
 
 const COMPARED: &str = "kraftd_compared_elections_total";
@@ -77,7 +77,8 @@ fn crash_all(port: u16, http: u16, topics: i32) -> [Arc<Mock>; 3] {
             .with_num_partitions(TOPIC_PARTITIONS)
             .with_replication_factor(3);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        let response = call(&mut connect_patiently(port), 7, &request).expect("a response");
+        let mut broker = connect(port, None).expect("it listens");
+        let response = call(&mut broker, 7, &request).expect("a response");
         assert_eq!(response.topics[0].error_code, 0);
     }
     for (left, broker) in (0..3).zip(brokers).rev() {

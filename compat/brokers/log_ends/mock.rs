@@ -23,19 +23,13 @@ pub(super) struct Mock {
     pub(super) slowest_heartbeat_us: AtomicU64,
 }
 
-pub(super) fn connect_patiently(port: u16) -> TcpStream {
-    let stream = connect(port, None).expect("it listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
-    stream
-}
-
 impl Mock {
     /// Registers as after a crash, and stays fenced until it is ready.
     pub(super) fn start(id: i32, controller: u16) -> Arc<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = listener.local_addr().expect("bound").port();
         let request = registration(CLUSTER_ID, id, port);
-        let (mut stream, mut epoch) = (connect_patiently(controller), -1);
+        let (mut stream, mut epoch) = (connect(controller, None).expect("it listens"), -1);
         until("the old session has ended", TIMEOUT, || {
             let response = call(&mut stream, 4, &request).expect("a response");
             epoch = response.broker_epoch;

@@ -10,8 +10,7 @@ use kraftd_core::records::batch::BatchBuilder;
 use kraftd_core::types::{Epoch, Offset, Timestamp, Uuid};
 
 use super::client::TIMEOUT;
-use super::mock::connect_patiently;
-use crate::harness::{Builder, Cluster, Kind, Release, Voters, call, until};
+use crate::harness::{Builder, Cluster, Kind, Release, Voters, call, connect, until};
 
 pub(super) const A: i32 = 100;
 pub(super) const B: i32 = 101;
@@ -67,7 +66,8 @@ pub(super) fn produce(
             .with_timeout_ms(TIMEOUT.as_millis() as i32)
             .with_topic_data(vec![data]);
 
-        let response = call(&mut connect_patiently(port), 9, &request).expect("a response");
+        let mut broker = connect(port, None).expect("it listens");
+        let response = call(&mut broker, 9, &request).expect("a response");
         let results = response.responses[0].partition_responses.iter();
         let refused = results.filter(|result| result.error_code != 0);
         unwritten = refused.map(|result| result.index).collect();

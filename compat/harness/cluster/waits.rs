@@ -9,7 +9,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest, TopicName};
 
 use super::Cluster;
 use crate::harness::security::{HARNESS, password};
-use crate::harness::{Login, View, call, connect, describe_quorum, now, until, until_ok};
+use crate::harness::{Login, View, call, connect_for_poll, describe_quorum, now, until, until_ok};
 
 /// For a machine that is busy with other tests.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -158,7 +158,7 @@ impl Cluster {
             .with_client_software_version("1".into());
         for id in brokers {
             until("a current broker", 2 * TIMEOUT, || {
-                let stream = connect(self.port(*id), None);
+                let stream = connect_for_poll(self.port(*id), None);
                 let answer = stream.and_then(|mut stream| call(&mut stream, 3, &request));
                 answer.is_ok_and(|answer| answer.finalized_features_epoch >= committed)
             });
@@ -171,7 +171,7 @@ impl Cluster {
         let request = MetadataRequest::default()
             .with_topics(Some(vec![topic]))
             .with_allow_auto_topic_creation(false);
-        let mut stream = connect(self.port(broker), None).ok()?;
+        let mut stream = connect_for_poll(self.port(broker), None).ok()?;
         let topic = call(&mut stream, 12, &request).ok()?.topics.pop()?;
         (topic.error_code == 0).then_some(topic.partitions)
     }
