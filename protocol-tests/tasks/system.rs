@@ -10,7 +10,7 @@ use std::process::Command;
 use crate::commands::{Outcome, command, empty_dir, executables, output, variable, words_of};
 use crate::stage::reject_empty_selection;
 use crate::suites::{
-    Namespace, SOLITARY_TEST, Suite, TESTS_WITH_EXAMPLES, system_suite, system_suites,
+    Namespace, SOLITARY_TESTS, Suite, TESTS_WITH_EXAMPLES, system_suite, system_suites,
 };
 
 /// The tests of this group run with the settings of their suite.
@@ -40,20 +40,21 @@ struct Selection<'a> {
 
 /// The tests of a batch run in one process, and the batches in this order.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Batch {
+enum Batch<'a> {
     Shared,
-    Solitary,
+    /// The test of this name.
+    Solitary(&'a str),
     OwnNetworks,
     /// The tests of the group `suite` in the suite of this name.
     Suite(&'static str),
 }
 
-impl Batch {
-    fn of(test: &str, suite: &Suite) -> Self {
+impl<'a> Batch<'a> {
+    fn of(test: &'a str, suite: &Suite) -> Self {
         if group_of(test) == SUITE_GROUP {
             Self::Suite(suite.name)
-        } else if test.starts_with(SOLITARY_TEST) {
-            Self::Solitary
+        } else if SOLITARY_TESTS.iter().any(|start| test.starts_with(start)) {
+            Self::Solitary(test)
         } else if suite.namespace == Namespace::Networks {
             Self::OwnNetworks
         } else {
@@ -213,7 +214,7 @@ fn check_names<'a>(name: &str, given: &[&str], known: impl Iterator<Item = &'a s
 
 /// Checks all needs first, and then runs each batch and each script, also after a failure.
 fn run_selection(program: &str, selection: &Selection<'_>, scripts: &[(&Suite, &str)]) -> Outcome {
-    let mut batches = BTreeMap::<Batch, Vec<&str>>::new();
+    let mut batches = BTreeMap::<Batch<'_>, Vec<&str>>::new();
     let mut needs = BTreeSet::new();
     for test in &selection.tests {
         let suite = row_of(test)?;

@@ -4,7 +4,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use table::{SOLITARY_TEST, SUITES, TESTS_WITH_EXAMPLES};
+pub(crate) use table::{SOLITARY_TESTS, SUITES, TESTS_WITH_EXAMPLES};
 
 /// The first seed of the random tests in CI. It replaces `{seed}` in the variables of a run.
 const FRESH_SEED: &str = include_str!("../../../.ci/seed");

@@ -8,11 +8,17 @@
 
 use super::{InCi, Namespace, Program, Run, Settings, Suite};
 
-/// This test allows no election, and followers replace a leader that is silent for 500 ms. One step
-/// of an unoptimised leader takes that long if it has to share its core with other tests.
-pub(crate) const SOLITARY_TEST: &str = "brokers::whole_return::";
+/// These tests run alone, because their subject is a default limit that other tests would use up.
+pub(crate) const SOLITARY_TESTS: [&str; 3] = [
+    // It allows no election, and followers replace a leader that is silent for 500 ms.
+    "brokers::whole_return::",
+    // It allows no critical finding, which comes 4 s after the last commit.
+    "false_alarms::first_start",
+    // A stopping controller waits 1 s for the first broker that stops too.
+    "outages::whole_stop::",
+];
 /// These tests get their large cluster, and its mock brokers, from other programs.
-pub(crate) const TESTS_WITH_EXAMPLES: [&str; 2] = ["memory::", SOLITARY_TEST];
+pub(crate) const TESTS_WITH_EXAMPLES: [&str; 2] = ["memory::", "brokers::whole_return::"];
 
 const ONE_BY_ONE: Settings = Settings {
     threads: 1,
