@@ -33,6 +33,8 @@ fn crash_new_disk_demotion_and_limits() {
         // Only the crash detection can fence in time.
         .lines(&["broker.session.timeout.ms=600000"])
         .controller_lines(&[
+            // Kafka's default. After a stall of half of it, the controller detects no crash.
+            "broker.heartbeat.interval.ms=2000",
             "auto.leader.rebalance.enable=true\nleader.imbalance.election.algorithm=wait-for-sync",
         ])
         .launch(&[]);
@@ -93,7 +95,11 @@ fn replaced_disk_erases_no_other_replica() {
     ];
     for (kind, version) in rows(&[(Kind::Kraftd, "4.4")], &long) {
         let mut cluster = builder(kind, &[2, 3])
-            .lines(&["broker.session.timeout.ms=1500"])
+            // The fencing must come first, so that it moves both topics.
+            .lines(&[
+                "broker.session.timeout.ms=6000",
+                "replica.lag.time.max.ms=30000",
+            ])
             .launch(&["--release-version", version]);
         cluster.create("pair", "3,2", &[]);
         cluster.create("other", "2,3", &[]);

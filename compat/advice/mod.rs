@@ -181,6 +181,7 @@ fn move_partition(cluster: &mut Cluster) {
     cluster.until_rows("half has moved", "half", |row| {
         row.replicas == [2, 3] && row.isr == [2, 3]
     });
+    cluster.until_current(&[2, 3, 4]);
     let verified = cluster.tool(REASSIGN, &[&["--verify"], &file[..]].concat());
     assert!(
         verified.contains("Reassignment of partition half-0 is completed."),

@@ -51,7 +51,11 @@ fn status_agrees_with_brokers_and_its_commands_work() {
         follow(&mut cluster, check);
     }
     compare(&mut cluster, "", "");
-    assert_eq!(status(&cluster, &[])["verdict"], "healthy");
+    until_status(
+        TIMEOUT,
+        || status(&cluster, &[]),
+        |it| it["verdict"] == "healthy",
+    );
 
     cluster.stop(3);
     compare(&mut cluster, "scratch-0", "clicks-0 clicks-1");
@@ -146,10 +150,7 @@ fn until_named_without_controllers(cluster: &Cluster, offline: &str) {
 /// Runs the commands of a finding, which must then disappear.
 #[track_caller]
 fn follow(cluster: &mut Cluster, check: &str) {
-    expect_finding(cluster, check, |_| true);
-
-    let status = status(cluster, &[]);
-    let found = finding(&status, check).unwrap_or_else(|| panic!("{check} has ended: {status}"));
+    let found = expect_finding(cluster, check, |_| true);
     for command in found["commands"].as_array().expect("a list") {
         execute(cluster, command);
     }

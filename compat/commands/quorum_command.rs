@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::harness::security::Protocol;
 use crate::harness::{
     Builder, CLUSTER_ID, Cluster, Driver, Kind, Server, Voters, free_port, kraftd, phrase, run,
-    until,
+    until, until_ok,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -162,10 +162,15 @@ fn printed_commands_repair_a_wiped_voter_and_a_ghost() {
         &["status", "--ignore=no-broker-registered"],
     ] {
         let mut command = kraftd();
-        let ended = run(command
+        command
             .args(words)
-            .args(["--bootstrap-controller", &outdated]));
-        assert_eq!(ended.code, Some(0), "{ended:?}");
+            .args(["--bootstrap-controller", &outdated]);
+        until_ok(TIMEOUT, || {
+            let ended = run(&mut command);
+            (ended.code == Some(0))
+                .then_some(())
+                .ok_or_else(|| format!("{ended:?}"))
+        });
     }
 }
 

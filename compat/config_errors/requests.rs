@@ -18,11 +18,11 @@ use kafka_protocol::records::{
 use kraftd_core::types::features::supported_features;
 use uuid::Uuid;
 
-use super::stage;
 use crate::harness::{CLUSTER_ID, call, until_ok};
 
 /// A host may be down or cut off, so a caller asks again.
 const TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_MAX: Duration = Duration::from_secs(60);
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 
 pub(super) fn connect(address: &str) -> Option<TcpStream> {
@@ -52,7 +52,7 @@ pub(super) fn create(controller: &str, name: &'static str, broker: i32) -> bool 
 pub(super) fn knows(broker: &str, name: &'static str) -> bool {
     // A missing response must not count as a missing topic.
     let request = MetadataRequest::default().with_topics(None);
-    let response = until_ok(stage::TIMEOUT, || {
+    let response = until_ok(RESPONSE_MAX, || {
         send(broker, 9, &request).ok_or("the broker's metadata")
     });
 

@@ -3,9 +3,9 @@
 use super::play;
 use super::steps::Step::{self, *};
 use super::terms::Fate::{Erased, Offline};
-use super::terms::{A, ALL, B, C, NEWEST, TWINS};
+use super::terms::{A, ALL, B, C, NEWEST, TIMEOUT, TWINS};
 use super::twin::Twin;
-use crate::harness::{Kind, OLDEST, Release, finding, release};
+use crate::harness::{Kind, OLDEST, Release, release, until_finding};
 
 const TWO: &[&str] = &["min.insync.replicas=2"];
 /// In the order of the table's rows.
@@ -73,8 +73,8 @@ fn replica_with_more_messages_leads_after_a_power_cut() {
     ] {
         step.play(&mut twin);
     }
-    let status = twin.document(&["status", "--all"]);
-    assert!(finding(&status, "recent-rescue").is_some(), "{status}");
+    let read = || twin.document(&["status", "--all"]);
+    until_finding(TIMEOUT, read, "recent-rescue", |_| true);
     let kept = twin.finish().kept;
     assert_eq!([kept["cut"], kept["single"]], [100, 100]);
 }

@@ -19,7 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 #[runs::in_ci]
 fn broker_that_answers_is_not_fenced_until_it_freezes() {
     const BROKER: i32 = 101;
-    const SESSION: Duration = Duration::from_secs(4);
+    /// Kafka's default. The broker must answer in each quarter of it.
+    const SESSION: Duration = Duration::from_secs(9);
     let short_list =
         |cluster: &Cluster, _| format!("controller.quorum.voters={}", cluster.voter_list(&[1]));
     let mut cluster = Builder::quorum(Voters::Static, &[Kind::Kraftd; 3])

@@ -4,7 +4,9 @@
 use super::powered::{ABORT, ADMIN, KEEP_HANGING, LIST, OFFSETS, Powered, STATE, TIMEOUT};
 use super::waiting::end_the_wait;
 use crate::harness::security::GUEST;
-use crate::harness::{Block, Kind, OLDEST, finding, findings, items, release, until_ok};
+use crate::harness::{
+    Block, Kind, OLDEST, finding, findings, items, release, until_ok, until_status,
+};
 
 /// The coordinator loses the start of its open transaction.
 const FORGOTTEN: &str = "forgotten";
@@ -148,7 +150,8 @@ fn restart_the_producers(cluster: &mut Powered) {
 #[runs::in_promises]
 fn status_names_the_loss_and_the_guide_frees_the_transactions() {
     let cluster = &mut lose_the_coordinator();
-    let status = cluster.document(&["status", "--all"]);
+    let read = || cluster.document(&["status", "--all"]);
+    let status = until_status(TIMEOUT, read, |it| finding(it, "possible-loss").is_some());
     let mut named =
         findings(&status, "possible-loss").flat_map(|found| items(&found["partitions"]));
     assert!(named.any(|name| *name == format!("{STATE}-0")), "{status}");

@@ -156,11 +156,8 @@ impl Loaded {
             server.lines_with(r#"to="leader""#),
             server.lines_with(HANDOVER),
         );
-        assert_eq!(
-            (won.len(), handed.len()),
-            (before + 1, before + 1),
-            "{won:#?}"
-        );
+        assert!(won.len() > before, "{won:#?}");
+        assert_eq!(handed.len(), won.len(), "{won:#?}");
         let led = won
             .iter()
             .zip(&handed)

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use super::{JAVA, Loaded};
 use crate::harness::{
-    Builder, Cluster, JAVA_STARTED, Kind, Voters, is_full, phrase, rows, run, until,
+    Builder, Cluster, JAVA_STARTED, Kind, Voters, connect, describe_quorum_on, is_full, phrase,
+    rows, run, until,
 };
 
 pub(super) const RECOVERING: &str = phrase("This node must recover before it votes again");
@@ -149,7 +150,10 @@ impl Loaded {
         self.kill(2);
         // Otherwise they fetch its log before the election.
         let limit = Duration::from_secs(60);
-        until("node 3 does not lead", limit, || self.view().is_none());
+        until("node 3 does not lead", limit, || {
+            let mut node = connect(self.port(3), None).expect("it listens");
+            describe_quorum_on(&mut node).is_none()
+        });
         for id in [1, 2] {
             apply(self, id, damage);
             self.start(id);

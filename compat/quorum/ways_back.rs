@@ -202,8 +202,7 @@ impl Written {
         let view = self.until_led(&[]);
         eprintln!("{way:?}: node {} leads epoch {}", view.leader, view.epoch);
         if way != Way::Recover {
-            let leader = &mut self[view.leader];
-            leader.until_says(phrase("The quorum continues without proof"));
+            self.until_a_voter_says(phrase("The quorum continues without proof"));
             for id in BROKERS {
                 let metadata = self.metadata_dir(id);
                 fs::remove_dir_all(metadata).expect("a directory");
@@ -254,13 +253,22 @@ impl Written {
         assert!(view.epoch > JUMPED, "{view:?}");
         for id in BROKERS {
             let line = format!("{} {id}", phrase("Committed metadata is lost: node"));
-            self[view.leader].until_says(&line);
+            self.until_a_voter_says(&line);
         }
         let port = ports.iter().find(|it| it.0 == view.leader);
         let port = port.expect("a voter leads").1;
         let read = || status(port);
         until_status(TIMEOUT, read, |status| {
             status["verdict"] == "critical" && finding(status, "metadata-lost").is_some()
+        });
+    }
+
+    /// For a line that only one leader logs. On a busy machine, the leader can change at any time.
+    #[track_caller]
+    fn until_a_voter_says(&mut self, text: &str) {
+        until(text, TIMEOUT, || {
+            let mut voters = self.started_controllers().into_iter();
+            voters.any(|id| !self[id].lines_with(text).is_empty())
         });
     }
 
@@ -278,12 +286,16 @@ impl Written {
         self.kill_controllers();
         self.start_controllers();
 
-        let leader = self.leader();
+        self.until_led(&[]);
         for id in BROKERS {
-            let fetches = |cluster: &Self| cluster.network.requests(id, leader, FETCH);
+            let fetches = |it: &Self| VOTERS.map(|voter| it.network.requests(id, voter, FETCH));
             let earlier = fetches(self);
             self.spawn(id);
-            until("repeated fetches", TIMEOUT, || fetches(self) > earlier + 5);
+            until("repeated fetches from the leader", TIMEOUT, || {
+                let leader = self.leader();
+                let index = VOTERS.iter().position(|voter| *voter == leader);
+                index.is_some_and(|index| fetches(self)[index] > earlier[index] + 5)
+            });
             assert!(self.has_lost_topic(id), "broker {id} has lost its copy");
         }
         self.until_status_reports_loss(true);

@@ -126,6 +126,9 @@ fn client_file(node: &Node, login: &Login, timeout_ms: u32) -> String {
     let mut lines = vec![
         format!("default.api.timeout.ms={timeout_ms}"),
         format!("request.timeout.ms={timeout_ms}"),
+        // One connection, even if the tool is slow to close its client.
+        "reconnect.backoff.ms=60000".to_owned(),
+        "reconnect.backoff.max.ms=60000".to_owned(),
     ];
     match login {
         Stores(key, trusted) => {

@@ -292,7 +292,10 @@ impl Scenario {
     /// Plays one cell. The error has the cell and the command's output.
     fn check(&self, &(controllers, brokers, cells): &Row, column: usize) -> Result<(), String> {
         let command = &COMMANDS[column];
-        let ended = self.run(command.words, controllers, brokers);
+        // A yes needs a fetch of the other broker in the last 2 s, which a busy broker can miss.
+        let expects_yes = command.words.starts_with("can-stop") && matches!(cells[column], Same);
+        let wait = if expects_yes { " --wait 90s" } else { "" };
+        let ended = self.run(&format!("{}{wait}", command.words), controllers, brokers);
 
         let names_refusal = |text: &str| controllers.is_named_in(text) || brokers.is_named_in(text);
         let is_right = match cells[column] {

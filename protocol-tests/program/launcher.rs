@@ -335,12 +335,13 @@ fn denials_go_to_the_file_of_the_authorizer() {
             log4j.additivity.kafka.authorizer.logger={is_additive}"
         );
         fs::write(machine.dir.path().join("log4j"), log4j).unwrap();
+        let http = format!("{HOST}:{}", free_port());
         let words = format!(
             "-Dkafka.logs.dir=logs -Dlog4j.configuration=file:log4j {LOGIN} kafka.Kafka server \
-             --override {AUTHORIZER} --override super.users=User:node"
+             --override {AUTHORIZER} --override super.users=User:node --http {http}"
         );
         let node = serve(&mut machine.java(&[], &words));
-        node.output.await_line("active controller in epoch");
+        until_ready(&http);
 
         let controller = format!("--bootstrap-controller={}", machine.address);
         let mut denied = kraftd(&["quorum", &controller, "--command-config=client"]);

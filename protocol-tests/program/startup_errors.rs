@@ -171,7 +171,8 @@ fn unwritable_directory_rejected() {
     let node = formatted();
     // Root may write everywhere, so another user starts a copy of the program.
     let binary = node.path("kraftd");
-    fs::copy(BINARY, &binary).unwrap();
+    // If this process wrote it, the child of another test could keep it open, and so busy.
+    run(command("cp").arg(BINARY).arg(&binary)).assert(0, "");
     let set_mode = |path: &Path, mode| {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     };

@@ -210,11 +210,12 @@ impl Site {
         assert_eq!(ended.code, Some(0), "{}{ended:?}", block.text());
     }
 
-    /// The block ends with a `status`, which need not be healthy just after a start.
+    /// The block ends with a `status`, which need not be healthy just after a start. It is unknown
+    /// while a broker lacks a new password.
     #[track_caller]
     pub(super) fn save_profile(&self) {
         let ended = self.shell(&[]).run(&SAVE_PROFILE.text());
-        assert!(matches!(ended.code, Some(0 | 2)), "{ended:?}");
+        assert!(matches!(ended.code, Some(0 | 2 | 3)), "{ended:?}");
     }
 
     /// The output of a command with `--json`.
@@ -308,15 +309,15 @@ impl Site {
         }
     }
 
-    /// Waits until `status` has the finding with these words, and checks its verdict.
+    /// Waits until `status` is degraded, and has the finding with these words.
     #[track_caller]
     pub(super) fn until_reported(&self, words: &str) {
         let has_words = |status: &Value| {
             let mut found = crate::harness::findings(status, CHECK);
             found.any(|found| found["text"].to_string().contains(words))
         };
-        let status = until_status(TIMEOUT, || self.ask("status"), has_words);
-        assert_eq!(status["verdict"], "degraded", "{status}");
+        let is_reported = |status: &Value| has_words(status) && status["verdict"] == "degraded";
+        until_status(TIMEOUT, || self.ask("status"), is_reported);
     }
 
     #[track_caller]

@@ -65,6 +65,12 @@ fn every_command_gets_one_token_or_names_the_error_of_the_provider() {
     };
     let requests = Arc::new(AtomicUsize::new(0));
     let (provider, ports) = (provider(Arc::clone(&requests)), [kraftd.node.port]);
+
+    // A new cluster describes itself only after its first commit.
+    let waiting = "status --wait --ignore no-broker-registered";
+    check(waiting, &ports, &settings(&provider, "token"), (0, ""));
+    requests.store(0, SeqCst);
+
     for words in COMMANDS
         .into_iter()
         .chain(["status --ignore no-broker-registered"])

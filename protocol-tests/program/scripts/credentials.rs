@@ -3,14 +3,16 @@
 use std::fs;
 use std::path::Path;
 
+use kafka_protocol::ResponseError;
 use kraftd_harness::ports::free_port;
-use kraftd_harness::process::run;
+use kraftd_harness::process::{WAIT_MAX, poll, run};
 use kraftd_test_support::fixtures;
 
 use super::*;
 use crate::setup::controller::{AUTHORIZER, Kraftd};
 use crate::setup::node::HOST;
 use crate::setup::program::{self, BINARY};
+use crate::setup::requests::heartbeat;
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const SASL: &str = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN";
@@ -81,15 +83,17 @@ fn each_command_names_each_source_of_the_credentials() {
                 "check KafkaClient in jaas",
             ),
         ] {
-            // An observer keeps trying, because the user may be created later.
-            let limit = if name_of(words) == "observe" {
-                "--timeout 3s"
+            let line = format!("{words} {options}");
+            let said = if name_of(words) == "observe" {
+                // An observer keeps trying, because the user may be created later.
+                let mut observer = program::serve(command(&dir, &line).envs(variable));
+                observer.until_says(place);
+                observer.stop();
+                observer.lines_with("").join("\n")
             } else {
-                ""
+                let ended = run(command(&dir, &line).envs(variable));
+                ended.out + &ended.err
             };
-            let line = format!("{words} {options} {limit}");
-            let ended = run(command(&dir, &line).envs(variable));
-            let said = format!("{}{}", ended.out, ended.err);
 
             assert!(said.contains(place), "{line}: {said}");
             let names_flag = said.contains("in --command-config");
@@ -140,6 +144,13 @@ fn client_config_for_the_brokers_is_named() {
 #[test]
 fn missing_permission_names_the_profile() {
     let controller = Kraftd::start(&[AUTHORIZER]);
+    // The authorizer decides nothing before the first commit.
+    let is_denied = || {
+        let error_code = controller.call(1, &heartbeat(0, -1)).error_code;
+        error_code == ResponseError::ClusterAuthorizationFailed.code()
+    };
+    poll(WAIT_MAX, || is_denied().then_some(())).unwrap();
+
     let dir = TempDir::new().unwrap();
     let port = controller.node.port;
     let save = format!("profile save prod --bootstrap-controller localhost:{port}");

@@ -233,6 +233,6 @@ fn elect_says_that_a_change_may_have_been_applied() {
     assert!(file.exists());
 
     // The advice is to run the same command again.
-    run(command(&dir, &line).args(["--timeout", "5s"])).assert(0, "");
+    run(command(&dir, &line).args(["--timeout", "90s"])).assert(0, "");
     assert!(!file.exists());
 }

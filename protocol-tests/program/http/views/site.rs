@@ -16,8 +16,9 @@ use crate::setup::controller::{AUTHORIZER, Kraftd};
 use crate::setup::node::HOST;
 use crate::setup::program::{kraftd, output, serve};
 
-/// A busy machine must cause neither an election nor a fencing.
-const PATIENT: &str = "broker.session.timeout.ms=600000\ncontroller.quorum.fetch.timeout.ms=8000";
+/// A busy machine must cause neither an election nor a fencing. Followers replace a silent leader
+/// after about 15 % of the fetch timeout.
+const PATIENT: &str = "broker.session.timeout.ms=600000\ncontroller.quorum.fetch.timeout.ms=32000";
 
 /// How a cluster differs from a healthy one.
 #[derive(Clone, Copy)]
