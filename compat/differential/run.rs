@@ -157,6 +157,8 @@ impl Run {
         let format = match OLD_LEVELS.get((seed % 8) as usize) {
             _ if release == OLDEST => vec!["--release-version", "3.9"],
             Some(level) => vec!["--release-version", *level],
+            // The harness would give only kraftd the level of the release in `KAFKA`.
+            None if crate::harness::release() != NEWEST => vec!["--release-version", "4.4"],
             None => Vec::new(),
         };
         if !has_defaults {
