@@ -151,12 +151,8 @@ impl Twin {
         let request = MetadataRequest::default().with_topics(None);
         self.fail_if_broker_ended();
         let views = self.running().into_iter().map(|id| {
-            call(
-                &mut connect_for_poll(self.port(id), None).ok()?,
-                12,
-                &request,
-            )
-            .ok()
+            let mut broker = connect_for_poll(self.port(id), None).ok()?;
+            call(&mut broker, 12, &request).ok()
         });
         views.collect()
     }
