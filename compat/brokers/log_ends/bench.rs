@@ -77,8 +77,8 @@ fn crash_all(port: u16, http: u16, topics: i32) -> [Arc<Mock>; 3] {
             .with_num_partitions(TOPIC_PARTITIONS)
             .with_replication_factor(3);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        let mut broker = connect(port, None).expect("it listens");
-        let response = call(&mut broker, 7, &request).expect("a response");
+        let mut controller = connect(port, None).expect("it listens");
+        let response = call(&mut controller, 7, &request).expect("a response");
         assert_eq!(response.topics[0].error_code, 0);
     }
     for (left, broker) in (0..3).zip(brokers).rev() {
